@@ -13,7 +13,7 @@ ifeq ($(filter test-all,$(MAKECMDGOALS)),)
 endif
 
 gate: bin/chaos ## decide from the proofs in OUT whether the current source may be deployed (use the run's SUT and NATS)
-	@$(CHAOS) gate $(POLICY_FLAG) $(if $(NATS),--build "$(DAEMON)",--build-of "$(SUT)") $(OUT)
+	@$(CHAOS) gate $(POLICY_FLAG) --build-of "$(SUT)" $(OUT)
 
 # Each build in the nightly run selects its Go toolchain: the pinned one, the installed one, or the one in its go.mod.
 nightly nightly-report: OUT = proofs-nightly

@@ -18,8 +18,8 @@ inputs:
     default: ""
   go-version:
     description: >-
-      Go release to install, which later steps get too. Leave it empty to keep the job's own Go. If
-      that is too old, Go fetches a newer toolchain for this action alone.
+      Go release to install, which later steps get too. Leave it empty to keep the job's own Go. Go
+      fetches the toolchain that the newest nats-server needs, for this action alone.
     default: ""
 runs:
   using: composite

@@ -200,6 +200,7 @@ func (p *pod) createDaemon(ctx context.Context, filled chan<- struct{}) (err err
 	p.daemonID, err = p.create(ctx, "daemon", p.images.daemon, testcontainers.ContainerRequest{
 		ConfigModifier: func(c *container.Config) {
 			c.Entrypoint, c.Cmd = []string{"/" + p.program()}, l.Args
+			c.Env = append(c.Env, l.Env...)
 			c.User = fmt.Sprintf("%d:%d", userID, userID)
 		},
 		HostConfigModifier: func(h *container.HostConfig) {

@@ -61,6 +61,8 @@ type Build struct {
 	Digest  string `json:"digest"` // sha256:<hex> of the binary; for chaos, of its source and toolchain
 	// Commit is that of the clone in which the daemon was built, if any, with "-dirty" if its sources were changed.
 	Commit string `json:"commit,omitempty"`
+	// Embeds is the nats-server release in membershipd, such as "v2.15.4". Proofs up to 0.8.0 do not record it.
+	Embeds string `json:"embeds,omitempty"`
 	// Sync is JetStream's sync policy in this run: "always", an interval, or why it has neither.
 	Sync string `json:"sync,omitempty"`
 	// FileSystem is the model of the nodes' disks, if the run chose one.

@@ -7,9 +7,6 @@
 bin/chaos:
 	@CGO_ENABLED=0 GOGC=400 GOMEMLIMIT=1500MiB sh cmd/chaos/build.sh $(GO) build -v -trimpath -ldflags "-s -w" -o $@ ./cmd/chaos
 
-# With NATS, the gate compares the proofs with that daemon.
-gate: $(if $(NATS),daemon)
-
 build: daemon ## build static binaries in bin/
 	CGO_ENABLED=0 $(GO) build -trimpath -ldflags "-s -w" -o bin/ ./cmd/chaos ./cmd/faultd
 

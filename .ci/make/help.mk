@@ -10,7 +10,7 @@ help:
 	@echo "  make chaos FAIL_FAST=1                    stop at the first failure"
 	@echo "  make chaos RESUME=1                       resume after Ctrl-C or a kill (also for nightly)"
 	@echo "  make chaos SUT=nats-server@v2.15.3        test plain nats-server instead of membershipd"
-	@echo "  make chaos NATS=newest                    embed the nats-server that the packages ship (any target)"
+	@echo "  make chaos NATS=v2.15.3                   embed this nats-server instead of the newest (any target)"
 	@echo "  make chaos FULL=1 PROCS=1                 run every case, one cluster at a time, for comparable timings"
 	@echo "  make chaos SCENARIO=random-faults FOR=10m SEED=7  inject random faults for 10 minutes"
 	@echo "  make soak N=100 FOR=20s                   inject random faults into 100 clusters, each with its own seed"

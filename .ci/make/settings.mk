@@ -40,10 +40,12 @@ on = $(filter-out 0 no false,$(1))
 guards = $(strip $(foreach v,$(1),$(if $(strip $($(v)))$(filter file undefined,$(origin $(v))),,\
 	$(error $(v) is empty: give it a value, or leave it out))))
 
-# NATS selects the nats-server that the daemon embeds, for every target: a version that sut/internal/pins has,
-# or 'newest'. The default is the server in go.mod. What ships, and the night that proves it, have the newest.
+# NATS selects the nats-server that the daemon embeds: 'newest', a version that sut/internal/pins has, or nothing for
+# the server in go.mod. All targets use the newest by default, so that what is tested is what ships.
 # Only the command line sets it: in the environment that name is often the URL of a server.
-NATS = $(if $(filter packages release nightly nightly-report,$(MAKECMDGOALS)),newest)
+NATS = $(if $(filter-out help clean fmt,$(MAKECMDGOALS)),newest)
+# These targets build or approve what is deployed, so they never fall back to the server in go.mod.
+SHIPPING = build daemon packages release nightly nightly-report
 CHOOSE = GOFLAGS= GOOS= GOARCH= CGO_ENABLED=0 $(GO) run -trimpath ./sut/internal/pins/choose
 export GOFLAGS := $(shell $(GO) env GOFLAGS)
 # An unpacked archive may lie within another repository, which says nothing about it.
@@ -53,13 +55,24 @@ ifeq ($(MAKECMDGOALS),seam)
 unpinned := -unpinned $(if $(call on,$(PIN)),,-folder)
 endif
 chosen := $(or $(shell $(CHOOSE) $(unpinned) -- "$(NATS)"),$(error cannot build with NATS=$(NATS)))
+toolchain := $(filter-out -,$(word 2,$(chosen)))
+# The go command downloads the toolchain if it must. If that fails, its last line has the reason.
+no_toolchain := $(if $(toolchain),$(shell \
+	said=$$(GOTOOLCHAIN=$(toolchain) $(GO) version 2>&1) || echo "$${said:-no reason given}" | tail -n 1))
+ifeq ($(no_toolchain),)
 chosen_dir := $(wordlist 3,$(words $(chosen)),$(chosen))
 # The overlay replaces go.mod and go.sum of this tree alone. Programs that build others read EMBEDDED_NATS.
 override GOFLAGS += "-overlay=$(chosen_dir)/overlay.json"
 export EMBEDDED_NATS := $(or $(filter-out -,$(word 1,$(chosen))),$(chosen_dir))
-ifneq ($(word 2,$(chosen)),-)
-override GOTOOLCHAIN := $(word 2,$(chosen))
+ifneq ($(toolchain),)
+override GOTOOLCHAIN := $(toolchain)
 export GOTOOLCHAIN
+endif
+else ifeq ($(origin NATS)$(filter $(SHIPPING),$(MAKECMDGOALS)),file)
+$(shell echo "cannot download $(toolchain): using the older nats-server in go.mod, which the gate does not approve" >&2)
+else
+$(error cannot download $(toolchain), which nats-server $(word 1,$(chosen)) needs ($(no_toolchain)); \
+	check GOPROXY, or put $(toolchain) on your PATH)
 endif
 endif
 

@@ -15,7 +15,8 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        include: [{ go: oldstable }, { go: stable }, { go: oldstable, nats: newest }] # that server brings its Go
+        # An empty NATS selects the server in go.mod, and the installed Go. The newest server brings its own Go.
+        include: [{ go: oldstable }, { go: stable }, { go: oldstable, nats: newest }]
     runs-on: ubuntu-24.04
     timeout-minutes: 75
     steps:

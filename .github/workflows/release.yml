@@ -15,7 +15,7 @@ jobs:
       - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
       - uses: actions/setup-go@b7ad1dad31e06c5925ef5d2fc7ad053ef454303e # v7.0.0
         with: { go-version: 1.26.x, check-latest: true }
-      - run: sudo -E env "PATH=$PATH" make test-all NATS=newest # some tests need root, and here none may skip
+      - run: sudo -E env "PATH=$PATH" make test-all # some tests need root, and here none may skip
   # One job proves and publishes. With the same source and Go, 'make release' builds the daemon of 'make packages'.
   release:
     needs: test
@@ -32,9 +32,9 @@ jobs:
       - run: dpkg-deb --extract dist/membershipd_*_amd64.deb bin/package
       - run: dpkg-deb --extract dist/membershipd_*_arm64.deb bin/package-arm64
       - run: qemu-aarch64 bin/package-arm64/usr/bin/membershipd version
-      - run: make chaos NATS=newest
+      - run: make chaos
       - run: bin/chaos gate --build bin/package/usr/bin/membershipd proofs
-      - run: make chaos NATS=newest SCENARIO=deploy-rehearsal OUT=proofs-rehearsal
+      - run: make chaos SCENARIO=deploy-rehearsal OUT=proofs-rehearsal
       - if: github.event_name == 'push'
         run: docker login ghcr.io --username "$GITHUB_ACTOR" --password-stdin <<< "$GITHUB_TOKEN"
         env: { GITHUB_TOKEN: "${{ github.token }}" }

@@ -53,7 +53,7 @@ jobs:
       - if: always()
         uses: actions/upload-artifact@bbbca2ddaa5d8feaa63e36b76fdaad77386f024f # v7.0.0
         with:
-          name: conformance-${{ matrix.nats || 'default' }}
+          name: conformance-${{ matrix.nats || 'go-mod' }}
           path: |
             proofs-conformance/report.json
             proofs-conformance/logs

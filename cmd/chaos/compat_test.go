@@ -149,7 +149,8 @@ func TestFormerMakeVariables(t *testing.T) {
 	if _, err := exec.LookPath("make"); err != nil {
 		t.Skip("make is not installed")
 	}
-	s := execute(t, "../..", "make", []string{"PATH=" + os.Getenv("PATH")}, "-n", "chaos", "ANY=1", "KEEP=3,4")
+	s := execute(t, "../..", "make", []string{"PATH=" + os.Getenv("PATH")}, "-n", "chaos", "ANY=1", "KEEP=3,4",
+		"NATS=")
 	if !strings.Contains(s.out, "--allow-quorum-loss") || !strings.Contains(s.out, "--only-faults 3,4") ||
 		!strings.Contains(s.err, "ALLOW_QUORUM_LOSS") || !strings.Contains(s.err, "ONLY_FAULTS") {
 		t.Errorf("make would run\n%s\nand says %q", s.out, s.err)

@@ -38,7 +38,8 @@ func gateCmd(claims gate.Catalogue) *cobra.Command {
 		Long: `Verifies the bundles of one run and applies a policy. The gate passes when every scenario that the
 run planned has passed, and the run included what the policy requires. It checks the recorded
 evidence again, using the claims built into this program instead of the claims in the bundles. It
-also prints any changes that the 'cost' scenario measured.
+also prints any changes that the 'cost' scenario measured. No policy approves a membershipd whose
+nats-server lacks known fixes; 'make build' embeds a server that has them.
 
 If a folder has several runs, the gate checks the newest run that planned every required scenario.
 Any failure of the same binary in the folder's journal fails the gate, unless the checked run
@@ -53,9 +54,9 @@ bundle.
 A bundle in an earlier format is checked against the claims that it contains, and the gate lists the
 current claims that it lacks. A verdict that this version cannot confirm counts only with --key.
 
-Exit code 0: the gate passes. 1: a scenario failed. 2: a bundle or the policy is invalid. 3:
-inconclusive: something that was planned or is required is missing, was not run, or could not be
-checked.`,
+Exit code 0: the gate passes. 1: a scenario failed, or the server lacks fixes. 2: a bundle or the
+policy is invalid. 3: inconclusive: something that was planned or is required is missing, was not
+run, or could not be checked.`,
 		Example: `  chaos gate proofs
   chaos gate --policy release.yaml --build bin/membershipd proofs
   chaos gate --baseline last-release proofs

@@ -9,6 +9,7 @@ import (
 	"github.com/unibus/unibus/docker"
 	"github.com/unibus/unibus/reports/gate"
 	"github.com/unibus/unibus/sut/cluster/program"
+	"github.com/unibus/unibus/sut/knownbugs"
 )
 
 // One scenario takes the way of a deploy: the daemon in containers, a kill, the proof, and the gate.
@@ -39,6 +40,10 @@ func TestAScenarioOnContainersPassesTheGate(t *testing.T) {
 	daemon, err := program.Resolve(t.Context(), "membershipd", program.Options{GOOS: "linux"})
 	if err != nil {
 		t.Fatal(err)
+	}
+	if knownbugs.DaemonLacksFixes(daemon.Embeds) { // as under plain 'go test'
+		chaos(exitFail, "lacks fixes", "gate", "--policy", policy, "--build", daemon.Path, proofs)
+		return
 	}
 	chaos(exitOK, "gate pass", "gate", "--policy", policy, "--build", daemon.Path, proofs)
 	chaos(exitInconclusive, "The run tested the binary", "gate", "--policy", policy, "--build", binary(t), proofs)

@@ -46,6 +46,9 @@ var serviceLink = regexp.MustCompile(`_SERVICE_(HOST|PORT(_\w+)?)=|_PORT=\w+://|
 // ofHarness matches the variables of chaos, and those of this project's tests.
 var ofHarness = regexp.MustCompile(`^UNIBUS_CHAOS_|_TEST(_|$)`)
 
+// testClusterVariable is set by the test harness for its own nodes; see [membershipd.Config.TestCluster].
+const testClusterVariable = "CHAOS_TEST_CLUSTER"
+
 // check refuses variables with the daemon's prefix that no command reads: a misspelt setting would
 // silently have no effect.
 func (e environment) check() error {

@@ -46,6 +46,9 @@ also reloaded automatically when the files change. Every flag except --check can
 environment: --data-dir as UNIBUS_DATA_DIR. A flag takes precedence. An unknown UNIBUS_ variable is an
 error, except for UNIBUS_CHAOS_* and names with the word TEST. Secrets are given as files only.
 
+A binary whose nats-server lacks known fixes listens only on loopback. "make build" and the release
+packages embed a server that has them; plain "go build" does not.
+
 --config adds a file in nats-server's syntax, of at most 4 MiB: websockets, max_payload, encryption
 at rest, tags, JetStream's limits and more. The node rejects, and names, any setting that would
 break one of its guarantees or that contradicts a flag. It reads the file only when it starts.`,
@@ -56,6 +59,7 @@ break one of its guarantees or that contradicts a flag. It reads the file only w
 			if err := f.apply(&cfg, c.ErrOrStderr()); err != nil {
 				return err
 			}
+			cfg.TestCluster = getenv(testClusterVariable) == "1"
 			if f.config != "" {
 				if err := cfg.ReadSettings(f.config, c.Flags().Changed); err != nil {
 					return err

@@ -5,6 +5,9 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"github.com/unibus/unibus/sut/cluster/launch"
+	"github.com/unibus/unibus/sut/membershipd"
 )
 
 func TestServeChecksAFile(t *testing.T) {
@@ -26,5 +29,33 @@ func TestServeChecksAFile(t *testing.T) {
 		if code != c.code || !strings.Contains(out.String(), c.want) {
 			t.Errorf("%q: exit code %d:\n%s", c.text, code, &out)
 		}
+	}
+}
+
+// checkExposedNode runs "serve --check" for a node with the default addresses, which other hosts can reach.
+func checkExposedNode(t *testing.T, variables ...string) (output string, code int) {
+	t.Helper()
+	var out strings.Builder
+	args := strings.Fields("serve --check --name n1 --data-dir data --cluster-pass-file pass --routes n1:6222")
+	code = run(t.Context(), args, variables, &out, &out)
+	return out.String(), code
+}
+
+func TestServeRefusesAServerThatLacksFixes(t *testing.T) {
+	server, err := membershipd.DescribeServer(nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	out, code := checkExposedNode(t, "UNIBUS_TLS_CERT=a", "UNIBUS_TLS_KEY=b", "UNIBUS_CLUSTER_TLS_CERT=c",
+		"UNIBUS_CLUSTER_TLS_KEY=d", "UNIBUS_CLUSTER_TLS_CA=e")
+	refused := code == exitUsage && strings.Contains(out, `"make build"`)
+	if server.MissingFixes > 0 && !refused || server.MissingFixes == 0 && code != exitOK {
+		t.Errorf("with %d missing fixes, the exit code is %d:\n%s", server.MissingFixes, code, out)
+	}
+}
+
+func TestTheHarnessMayListenAnywhere(t *testing.T) {
+	if out, code := checkExposedNode(t, launch.TestCluster); code != exitOK {
+		t.Errorf("exit code %d:\n%s", code, out)
 	}
 }

@@ -16,8 +16,8 @@ import (
 )
 
 // notFlags lists the fields of the configuration without a flag. --config sets the last four.
-var notFlags = []string{"EndOnDamage", "Version", "Log", "checkSeam", "Encryption", "WebsocketTLSCert",
-	"WebsocketTLSKey", "file"}
+var notFlags = []string{"EndOnDamage", "Version", "Log", "checkSeam", "TestCluster", "Encryption",
+	"WebsocketTLSCert", "WebsocketTLSKey", "file"}
 
 // onlyFlags lists flags of the command that set no field.
 var onlyFlags = []string{"help", "log-level", "log-format", "config", "check"}

@@ -14,8 +14,8 @@ import (
 	"github.com/unibus/unibus/sut/membershipd/health"
 )
 
-// serverUpgradeHint is a format string that tells how to get a membershipd with a given nats-server version.
-const serverUpgradeHint = `install a release package, or run "make build NATS=v%s"`
+// serverUpgradeHint tells how to get a membershipd whose nats-server has all known fixes.
+const serverUpgradeHint = `install a release package, or run "make build"`
 
 func newWorkarounds() *cobra.Command {
 	var out target // used only for its output methods; the command does not connect
@@ -54,7 +54,8 @@ func workaroundRows(s health.Server) (rows []string) {
 	for _, bug := range s.Bugs {
 		rows = append(rows, "  - "+bug)
 	}
-	return append(rows, "", fmt.Sprintf("To get that server, "+serverUpgradeHint+".", s.FixedIn))
+	return append(rows, "", "This binary therefore listens only on loopback.",
+		"To get that server, "+serverUpgradeHint+".")
 }
 
 // addServerFlags adds the flags for the embedded nats-server to a command that opens a store.
@@ -97,7 +98,7 @@ func serverLines(names []string, nodes map[string]health.Status) []string {
 		}
 		if s.MissingFixes > 0 && nodesByVersion[s.Version] == nil {
 			notes = append(notes, fmt.Sprintf(`note: %s lacks %s (see "membershipd workarounds"); `+serverUpgradeHint,
-				s.Version, english.Plural(s.MissingFixes, "fix", "fixes"), s.FixedIn))
+				s.Version, english.Plural(s.MissingFixes, "fix", "fixes")))
 		}
 		nodesByVersion[s.Version] = append(nodesByVersion[s.Version], name)
 		warnings = append(warnings, prefixed(name, serverWarnings(s))...)

@@ -39,7 +39,7 @@ func TestDisableWorkaround(t *testing.T) {
 	t.Parallel()
 	const unknown = `there is no workaround "nonsense"`
 	node := []string{"UNIBUS_NAME=n1", "UNIBUS_DATA_DIR=" + t.TempDir(), "UNIBUS_CLUSTER_PASS_FILE=pass",
-		"UNIBUS_ROUTES=127.0.0.1:1"}
+		"UNIBUS_ROUTES=127.0.0.1:1", "UNIBUS_CLUSTER_LISTEN=127.0.0.1:1", "UNIBUS_CLIENT_LISTEN=127.0.0.1:2"}
 	for _, c := range []struct {
 		args, variable, want string
 		code                 int
@@ -69,7 +69,7 @@ func TestStatusOfMixedServers(t *testing.T) {
 		"nats-server\t2.15.3 on n1, n3", "\t2.15.9 on n2",
 		"\tn2: the daemon is NOT TESTED with nats-server 2.15.9", "\tn2: DISABLED workarounds: b",
 		"\t" + `note: 2.15.3 lacks 14 fixes (see "membershipd workarounds"); ` +
-			`install a release package, or run "make build NATS=v2.15.4"`,
+			`install a release package, or run "make build"`,
 	}
 	if !slices.Equal(got[len(got)-len(want):], want) {
 		t.Errorf("got\n%s", strings.Join(got, "\n"))

@@ -20,6 +20,7 @@ import (
 	"github.com/unibus/unibus/reports/attest"
 	"github.com/unibus/unibus/reports/check"
 	"github.com/unibus/unibus/reports/history"
+	"github.com/unibus/unibus/sut/knownbugs"
 )
 
 // clockSlack is how far in the future a run may have started, for clocks that differ.
@@ -175,6 +176,11 @@ func (g Gate) DecideOn(c Choice) Decision {
 	d.Subject, d.SubjectKind = d.Build.Digest, d.Build.Kind
 	if !digestForm.MatchString(d.Build.Digest) {
 		d.add("build", Inconclusive, "No bundle names the binary under test (digest %q).", d.Build.Digest)
+	}
+	if knownbugs.DaemonLacksFixes(d.Build.Embeds) { // no policy waives this: the scenarios do not cover those bugs
+		d.add("build", Failed, "The binary embeds nats-server %s, which lacks fixes for data loss and security. "+
+			"Run 'make chaos' without NATS, on a machine that can download the Go toolchain for the newest server.",
+			d.Build.Embeds)
 	}
 	if why := g.rejectedRun(rejected, proofs); why != "" {
 		d.add("run", Inconclusive, "%s", why)

@@ -279,7 +279,7 @@ func (r *Run) evidence() reports.Evidence {
 		Seed: set.Seed, Command: command, Started: r.started.UTC(), Harness: set.Harness, Env: set.Env,
 		UpgradedFrom: r.upgradedFrom(),
 		Build: reports.Build{Kind: string(r.Build.Kind), Version: r.Build.Version, Digest: r.Build.Digest,
-			Commit: r.Build.Commit,
+			Commit: r.Build.Commit, Embeds: r.Build.Embeds,
 			Sync: launch.SyncPolicy(cluster.Spec{Build: r.Build, Sync: cmp.Or(s.Sync, set.Sync), Config: s.Config,
 				Settings: s.ServerSettings}),
 			FileSystem: string(s.fileSystem(set)),

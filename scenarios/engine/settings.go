@@ -59,8 +59,8 @@ func (set Settings) Command(scenario string) string {
 	if set.Source == "" || set.Build.Race || set.FileSystem != "" {
 		c = fmt.Sprintf("chaos run %s --seed %d", scenario, set.Seed)
 		sut, full, backend, previous = " --sut ", " --full", " --backend ", " --previous "
-	} else if set.Build.Selected {
-		c += " NATS=" + set.Build.Embeds
+	} else if server := set.Build.ServerForMake(); server != "" {
+		c += " NATS=" + server
 		set.Build.Selected = false // SUT need not repeat it
 	}
 	if name := set.Build.Name(); name != string(DefaultKind) {

@@ -91,8 +91,8 @@ func (s *session) command() string {
 	if s.named {
 		c += " SCENARIO=" + strings.ReplaceAll(s.opts.Scenarios, " ", "")
 	}
-	if s.cfg.Build.Selected {
-		c += " NATS=" + s.cfg.Build.Embeds
+	if server := s.cfg.Build.ServerForMake(); server != "" {
+		c += " NATS=" + server
 	}
 	if s.opts.SUT != string(cluster.Membershipd) {
 		c += " SUT=" + s.opts.SUT

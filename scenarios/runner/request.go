@@ -33,7 +33,7 @@ type request struct {
 	Random      engine.RandomFaults `json:"random"`
 	Regressions string              `json:"regressions,omitempty"`
 	Procs       int                 `json:"procs"`          // clusters in parallel
-	NATS        string              `json:"nats,omitempty"` // nats-server version, if chosen with make's NATS=
+	NATS        string              `json:"nats,omitempty"` // the embedded nats-server version, for make's NATS=
 
 	Harness string            `json:"harness"`          // digest of the chaos program
 	Build   string            `json:"build"`            // digest of the binary under test
@@ -46,10 +46,10 @@ func (s *session) request() request {
 		Sync: o.Sync, FileSystem: o.FileSystem, Full: o.Full, Race: o.Race, Random: o.Random,
 		Regressions: absIfExists(o.Regressions), Procs: o.Procs,
 		Harness: s.cfg.Harness.Digest, Build: s.cfg.Build.Digest, Inputs: map[string]string{}}
-	// Record the nats-server release only if it was chosen explicitly (Selected), and the build under test is named by
-	// its kind alone, such as "membershipd", which does not identify the release.
-	if s.cfg.Build.Selected && o.SUT == string(s.kind) {
-		r.NATS = s.cfg.Build.Embeds
+	// Record the nats-server release only if the build under test is named by its kind alone, such as "membershipd",
+	// which does not identify the release.
+	if o.SUT == string(s.kind) {
+		r.NATS = s.cfg.Build.ServerForMake()
 	}
 	if o.file.path != "" {
 		r.File = absIfExists(o.file.path)

@@ -82,6 +82,15 @@ func (s Build) Name() string {
 	return s.String()
 }
 
+// ServerForMake returns the value of make's variable NATS that builds the daemon again, or "" if none is needed. Make
+// embeds the newest server by default, so it must be told about the server in go.mod too.
+func (s Build) ServerForMake() string {
+	if s.Selected || s.Name() == s.String() { // not a folder, a commit or a given program
+		return s.Embeds
+	}
+	return ""
+}
+
 // Capability is something that not every backend can do. A scenario that needs a missing one is NOT
 // RUN, with the reason.
 type Capability string

@@ -31,6 +31,10 @@ var (
 // returns "" if text is not a version.
 func Version(text string) string { return release.Parse(text).String() }
 
+// DaemonLacksFixes reports whether a membershipd that embeds this nats-server version has known data loss or security
+// bugs. It returns false if text is not a version.
+func DaemonLacksFixes(text string) bool { return release.Before(text, "v"+release.AllFixes) }
+
 // Find returns the bug with an ID, or the zero Bug.
 func Find(id string) Bug { return serverbugs.Find(id) }
 

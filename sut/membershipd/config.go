@@ -101,6 +101,9 @@ type Config struct {
 	DisableWorkaround []string
 	// AllowUntestedServer runs a nats-server that is neither a tested release nor a later patch of one.
 	AllowUntestedServer bool
+	// TestCluster lets the node listen beyond loopback even if that is unsafe. It is for the test harness, whose
+	// clusters run on private networks and hold no real data.
+	TestCluster bool
 
 	// Log receives the lines of the daemon and its embedded server. nil discards them.
 	Log *slog.Logger

@@ -18,7 +18,7 @@ import (
 // Check validates the configuration without accessing the disk. It returns the first error, which wraps [ErrConfig].
 func (c Config) Check() error {
 	for _, check := range []func() error{c.checkNames, c.checkAddresses, c.checkCluster, c.Files.Check, c.checkSites,
-		c.checkTokens, c.checkSettings, c.checkStore} {
+		c.checkTokens, c.checkSettings, c.checkStore, c.checkExposure} {
 		if err := check(); err != nil {
 			return fmt.Errorf("%w: %w", ErrConfig, err)
 		}

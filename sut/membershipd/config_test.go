@@ -14,6 +14,7 @@ func validConfig() membershipd.Config {
 	c := membershipd.DefaultConfig()
 	c.Name, c.DataDir, c.ClusterPassFile = "n1", "/nowhere", "/nowhere/pass"
 	c.Routes = []string{"n1:6222", "n2:6222", "n3:6222"}
+	c.ClientListen, c.ClusterListen = "127.0.0.1:4222", "127.0.0.1:6222"
 	return c
 }
 

@@ -31,3 +31,7 @@ func anyHost(h string) string {
 	}
 	return h
 }
+
+// isLoopback reports whether only this machine can reach a listener on host. It does not resolve names, because the
+// answer could differ by the time that the node listens.
+func isLoopback(host string) bool { return host == "localhost" || net.ParseIP(host).IsLoopback() }

@@ -254,5 +254,5 @@ func (m settingsMerger) websocket() {
 // plainWebsocket reports whether other hosts can reach a websocket port without TLS.
 func (c Config) plainWebsocket() bool {
 	w := &c.settings().Options.Websocket
-	return w.NoTLS && w.Host != "localhost" && !net.ParseIP(w.Host).IsLoopback()
+	return w.NoTLS && !isLoopback(w.Host)
 }

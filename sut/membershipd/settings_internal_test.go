@@ -28,6 +28,7 @@ func withFiles(t *testing.T, texts ...string) (c Config, problems string) {
 		putFile(t, filepath.Join(dir, fmt.Sprintf("%c.conf", 'a'+i)), text, 0o600)
 	}
 	c = DefaultConfig()
+	c.TestCluster = true // the files may leave the default addresses as they are
 	c.Name, c.Sync, c.DataDir, c.ClusterPassFile, c.Routes = "n1", "2m", "data", "pass", []string{"n1:6222"}
 	err := c.ReadSettings(filepath.Join(dir, "a.conf"), func(flag string) bool { return flag == "name" || flag == "sync" })
 	if err == nil {

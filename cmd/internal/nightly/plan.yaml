@@ -30,7 +30,7 @@
       restart-power, disk-full, disk-short, disk-eio, slow-disk, lying-fsync, oom, descriptors, threads, every-fault,
       rebuild-in-turn, deploy-rehearsal, everyday-three, everyday-five, power-failure-groups]
 
-# The server of go.mod, which 'go install' embeds.
+# The server of go.mod, which plain 'go build' embeds, and which make falls back to without the newer Go.
 - build: membershipd+v2.15.3
   skip_on:
     "darwin/*": [power-failure, power-failure-control, power-failure-groups, disk-full, rebuild-in-turn]

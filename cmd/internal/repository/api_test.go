@@ -26,7 +26,7 @@ var (
 
 // apiExceptions is the length of testdata/RELEASE/api-exceptions.txt: the names that were lost
 // before compatibility was promised. The number may only fall, and no other release gets one.
-var apiExceptions = map[string]int{"5da7d72": 486}
+var apiExceptions = map[string]int{"5da7d72": 485}
 
 func TestReleasedGoAPIIsKept(t *testing.T) {
 	if *recordAPI != "" {

@@ -227,7 +227,7 @@ func TestAReleaseIsProvedBeforeItIsPublished(t *testing.T) {
 		}
 	}
 	before, _, publishes := strings.Cut(script, "make release\n")
-	for _, command := range []string{"make test-all NATS=newest", "make chaos NATS=newest\n", "SCENARIO=deploy-rehearsal",
+	for _, command := range []string{"make test-all\n", "make chaos\n", "SCENARIO=deploy-rehearsal",
 		"chaos gate --build bin/package/usr/bin/membershipd"} {
 		if !publishes || !strings.Contains(before, command) {
 			t.Errorf("'make release' does not depend on %q", command)

@@ -112,9 +112,15 @@ type File struct {
 	Content []byte
 }
 
+// TestCluster is the environment entry that lets membershipd listen beyond loopback with settings or a build that it
+// refuses in production. The harness also runs earlier releases, which must ignore it. So it is not a flag, and lacks
+// the prefix UNIBUS_: releases up to 0.5.0 refuse every unknown variable with that prefix, even UNIBUS_CHAOS_*.
+const TestCluster = "CHAOS_TEST_CLUSTER=1"
+
 // Command starts a daemon. Args follow the program's name, and contain no secrets.
 type Command struct {
 	Args  []string
+	Env   []string // needed only by a node that listens beyond loopback
 	Files []File
 }
 
@@ -192,7 +198,8 @@ func (n Node) membershipd() Command {
 			args = append(args, "--leafnode-ca", n.conf(cluster.FileClientCA))
 		}
 	}
-	return Command{Args: append(args, n.tuning()...), Files: append(files, n.TLS.files(n.ConfDir)...)}
+	return Command{Args: append(args, n.tuning()...), Env: []string{TestCluster},
+		Files: append(files, n.TLS.files(n.ConfDir)...)}
 }
 
 // tuning returns the flags that a scenario or a comparison has chosen.

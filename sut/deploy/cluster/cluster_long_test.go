@@ -88,7 +88,7 @@ func TestDryRunPrintsWhatIsRun(t *testing.T) {
 		}
 	}
 	calls := strings.Split(strings.TrimSpace(d.read(d.calls)), "\n")
-	if len(calls) != 9 { // per node: a look whether a daemon runs, a copy, an installation
+	if len(calls) != 12 { // per node: a look whether a daemon runs, a copy, a check of the binary, an installation
 		t.Errorf("ssh was called %d times:\n%s", len(calls), strings.Join(calls, "\n"))
 	}
 	for _, c := range calls {

@@ -29,7 +29,8 @@ Options:
   --nodes FILE            the list of nodes (see nodes.env)
   --secrets DIR           folder made by generate-cluster-certs.sh (default: secrets, beside this script)
   --binary FILE           the membershipd to install (default: built from this source tree)
-  --nats VERSION          the nats-server to build it with, such as newest (default: that of go.mod)
+  --nats VERSION          the nats-server to build it with (default: newest). A host gets an older
+                          server than it has only if this option names it, also with --binary
   --proof DIR             reports of "chaos run"; "chaos gate" must pass for this very binary. Repeatable
   --statement FILE        instead of --proof: the result of "chaos gate --sign" for this binary
   --proof-key FILE        public key that must have signed the reports or the statement. Repeatable
@@ -94,7 +95,6 @@ install | start | status | certs) [[ -z $FORCE ]] || usage_error "$action stops 
 *) usage_error "unknown action $action" ;;
 esac
 [[ -z $new_cluster || $action == start ]] || usage_error "--new-cluster is only for start"
-[[ -z $nats || -z $binary ]] || usage_error "use one of --binary and --nats"
 [[ -n $nodes_file ]] || usage_error "--nodes is required"
 [[ $WAIT_SECONDS =~ ^[1-9][0-9]{0,4}$ ]] || usage_error "--wait is a number of seconds"
 need ssh tar sha256sum sed grep openssl
@@ -110,7 +110,7 @@ digest=''
 provenance=''
 find_binary() {
 	if [[ -z $binary ]]; then
-		need go
+		need go make
 		binary=$work/build/membershipd
 		build "$binary"
 	fi
@@ -125,13 +125,7 @@ build() {
 	version=$("$tree/cmd/membershipd/version.sh")
 	say "building $version from $tree"
 	mkdir -p "$(dirname "$1")"
-	if [[ -n $nats ]]; then
-		need make
-		GOOS=linux make -s --no-print-directory -C "$tree" daemon NATS="$nats" DAEMON="$1"
-		return
-	fi
-	(cd "$tree" && CGO_ENABLED=0 GOOS=linux \
-		go build -trimpath -buildvcs=false -ldflags="-s -w -X main.version=$version" -o "$1" ./cmd/membershipd)
+	GOOS=linux make -s --no-print-directory -C "$tree" daemon NATS="${nats:-newest}" DAEMON="$1"
 }
 
 find_chaos() {
@@ -166,7 +160,7 @@ check_proof() {
 	say "checking the proof: $chaos ${ask[*]}"
 	"$chaos" "${ask[@]}" >"$work/gate" 2>"$work/gate.err" || {
 		sed 's/^/    /' "$work/gate" "$work/gate.err" >&2
-		[[ -z $nats ]] || echo "    this binary needs the proofs of 'make chaos NATS=$nats'; see --nats" >&2
+		[[ ${nats:-newest} == newest ]] || echo "    this binary needs the proofs of 'make chaos NATS=$nats'" >&2
 		die "the gate does not pass sha256:$digest: nothing was installed"
 	}
 	tail -n 1 "$work/gate"
@@ -460,6 +454,31 @@ PATH=/usr/local/bin:\$PATH env "\${settings[@]}" $program serve --check --config
 EOF
 }
 
+# check_next_binary NODE: exits if the binary that push has copied embeds an older nats-server than
+# the host has, or refuses the node's settings. It runs before the node is stopped. Releases up to
+# 0.2.0 cannot check settings, and check_server_config covers a node with nats.conf.
+check_next_binary() {
+	[[ -n $digest ]] || return 0
+	{
+		printf 'named=%q\n' "v${nats#v}"
+		cat <<EOF
+program=$prefix/incoming/membershipd
+server_of() { "\$1" version 2>/dev/null | sed -nE 's/.*nats-server (v[0-9]+[.][0-9]+[.][0-9]+).*/\1/p' || true; }
+next=\$(server_of \$program) current=\$(PATH=/usr/local/bin:\$PATH server_of membershipd)
+if [[ -n \$next && \$next != "\$named" ]] && ! printf '%s\n' "\$current" "\$next" | sort -CV; then
+	echo "$1 has nats-server \$current, and this binary embeds \$next, which lacks its fixes." \\
+		"Build with the newest server, or add --nats \$next to go back on purpose" >&2
+	$(clean_up)
+	exit 1
+fi
+if [[ ! -d $prefix/incoming/nats && \$(\$program serve --help 2>&1) == *--check* ]]; then
+	mapfile -t settings < <(grep ^UNIBUS_ $prefix/incoming/membershipd.env)
+	env "\${settings[@]}" \$program serve --check || { $(clean_up); exit 1; }
+fi
+EOF
+	} | change "$1" "check the binary" || die "stopped here: $1 cannot take this binary, and was not changed"
+}
+
 refuse_running() {
 	cat <<EOF
 if systemctl is-active --quiet \$unit; then echo "$1 runs already: use upgrade or config" >&2; exit 1; fi
@@ -570,6 +589,7 @@ roll() {
 	for node in "${CHOSEN[@]}"; do
 		if (($#)); then
 			push "$node" "$@"
+			check_next_binary "$node"
 			check_server_config "$node"
 		fi
 		if ! take_down restart "$what" "$prepare" "$node"; then
@@ -598,6 +618,7 @@ do_install() {
 	local node
 	for node in "${CHOSEN[@]}"; do
 		push "$node" binary config certs
+		check_next_binary "$node"
 		check_server_config "$node"
 		{
 			refuse_running "$node"

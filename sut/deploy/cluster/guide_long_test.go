@@ -17,6 +17,7 @@ import (
 
 	"github.com/unibus/unibus/sut/await"
 	"github.com/unibus/unibus/sut/cluster"
+	"github.com/unibus/unibus/sut/cluster/launch"
 	"github.com/unibus/unibus/sut/cluster/program"
 	"github.com/unibus/unibus/sut/internal/guide"
 )
@@ -46,7 +47,7 @@ exec $HOST/usr/local/bin/membershipd "${@/127.0.0.1/${HOST##*/}}"
 // command whose gate passes only that daemon, and only after "chaos" has run.
 const fakeMake = `#!/bin/bash
 set -e
-[[ $1 == -C && $4 == NATS=newest ]] || exit 2
+[[ $1 == -C ]] || exit 2
 cd "$2"
 case $3 in
 build) mkdir bin && cp "$BUILT_DAEMON" bin/membershipd && cp ~/bin/fake-chaos bin/chaos ;;
@@ -154,7 +155,9 @@ func (d desk) cloneScripts() string {
 // hostRealDaemons sets up empty fake hosts that run the daemon that is installed on them, until the test ends.
 func (d desk) hostRealDaemons(hosts []string) {
 	d.t.Helper()
-	d.write(filepath.Join(d.dir, "bin", "ssh"), fmt.Sprintf(fakeSSH, d.dir), 0o755)
+	// Under plain 'go test' the daemon's server lacks fixes, and the scripts check the settings for all addresses.
+	ssh := strings.Replace(fmt.Sprintf(fakeSSH, d.dir), "export ", "export "+launch.TestCluster+" ", 1)
+	d.write(filepath.Join(d.dir, "bin", "ssh"), ssh, 0o755)
 	for name, script := range hostPrograms {
 		d.write(filepath.Join(d.dir, "hostbin", name), "#!/bin/bash\n"+script+"\n", 0o755)
 	}

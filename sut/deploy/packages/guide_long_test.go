@@ -18,13 +18,15 @@ import (
 
 	"github.com/unibus/unibus/docker"
 	"github.com/unibus/unibus/sut/cluster"
+	"github.com/unibus/unibus/sut/cluster/launch"
 	"github.com/unibus/unibus/sut/cluster/program"
 	"github.com/unibus/unibus/sut/internal/guide"
+	"github.com/unibus/unibus/sut/knownbugs"
 )
 
-// fakeMake provides the daemon that the test has built, in place of "make daemon NATS=newest DAEMON=FILE".
+// fakeMake provides the daemon that the test has built, in place of "make daemon DAEMON=FILE".
 const fakeMake = `#!/bin/bash
-[[ $1 == daemon && $3 == DAEMON=* ]] && install -D "$BUILT_DAEMON" "${3#DAEMON=}"
+[[ $1 == daemon && $2 == DAEMON=* ]] && install -D "$BUILT_DAEMON" "${2#DAEMON=}"
 `
 
 // TestContainerGuide follows docs/container.md: it builds the image, runs three nodes, publishes a message, and reads
@@ -55,6 +57,10 @@ func TestContainerGuide(t *testing.T) {
 	page, err = page.Replace("demo", name,
 		"127.0.0.1:422", "127.0.0.1:"+prefixes[0], "127.0.0.1:808", "127.0.0.1:"+prefixes[1])
 	must(t, err)
+	if knownbugs.DaemonLacksFixes(daemon.Embeds) { // as under plain 'go test'; the page builds with make
+		page, err = page.Replace("docker run ", "docker run --env "+launch.TestCluster+" ")
+		must(t, err)
+	}
 	t.Cleanup(func() { removeDockerObjects(t, name) })
 
 	clone := t.TempDir()

@@ -11,7 +11,7 @@ import (
 // Source is this package's source code. The checkers depend on the package, so it is part of the digest that
 // identifies their version.
 //
-//go:embed release.go
+//go:embed fixes.go release.go
 var Source embed.FS
 
 // A Version is the parsed version that a server reports.

@@ -151,7 +151,7 @@ func (n *node) prepare(ctx context.Context, addr launch.Addresses) error {
 	if err != nil {
 		return err
 	}
-	n.args, n.env = l.Args, []string{FewCollections, assertionsVariable + "=" + assertionsFile}
+	n.args, n.env = l.Args, append([]string{FewCollections, assertionsVariable + "=" + assertionsFile}, l.Env...)
 	errs := []error{os.MkdirAll(n.path(confDir), dirMode)}
 	for _, f := range l.Files {
 		errs = append(errs, os.WriteFile(n.path(f.Path), f.Content, secretMode))

@@ -2,10 +2,12 @@ package workaround
 
 import (
 	"github.com/nats-io/nats-server/v2/server"
+
+	"github.com/unibus/unibus/sut/internal/release"
 )
 
 // AllFixesVersion is the first nats-server version that has all the fixes listed in unguarded.
-const AllFixesVersion = "2.15.4"
+const AllFixesVersion = release.AllFixes
 
 // unguarded lists nats-server bugs that have no workaround, grouped by the version that fixes them.
 var unguarded = []struct {
