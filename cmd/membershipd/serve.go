@@ -18,10 +18,12 @@ import (
 )
 
 const serveExample = `  membershipd serve --name n1 --data-dir /var/lib/unibus --routes n1:6222,n2:6222,n3:6222 \
-    --cluster-pass-file /etc/unibus/cluster.pass --static-keys-file /etc/unibus/keys --http-listen 0.0.0.0:8080
+    --cluster-pass-file /etc/unibus/cluster.pass --static-keys-file /etc/unibus/keys --http-listen 0.0.0.0:8080 \
+    --tls-cert client.crt --tls-key client.key \
+    --cluster-tls-cert route.crt --cluster-tls-key route.key --cluster-tls-ca route-ca.crt
 
   UNIBUS_NAME=n1 UNIBUS_DATA_DIR=/var/lib/unibus UNIBUS_ROUTES=n1:6222,n2:6222,n3:6222 \
-    UNIBUS_CLUSTER_PASS_FILE=/etc/unibus/cluster.pass membershipd serve
+    UNIBUS_CLUSTER_PASS_FILE=/etc/unibus/cluster.pass UNIBUS_NO_TLS=true membershipd serve
 
   membershipd serve --check --config /etc/unibus/nats.conf`
 
@@ -45,6 +47,9 @@ exits; a second signal stops it immediately. SIGHUP reloads certificates, keys a
 also reloaded automatically when the files change. Every flag except --check can also be given in the
 environment: --data-dir as UNIBUS_DATA_DIR. A flag takes precedence. An unknown UNIBUS_ variable is an
 error, except for UNIBUS_CHAOS_* and names with the word TEST. Secrets are given as files only.
+
+The ports for clients, routes and leaf nodes listen beyond loopback only with a certificate, or
+with --no-tls.
 
 A binary whose nats-server lacks known fixes listens only on loopback. "make build" and the release
 packages embed a server that has them; plain "go build" does not.
@@ -161,18 +166,21 @@ func addServeFlags(c *cobra.Command, cfg *membershipd.Config, f *serveFlags) {
 	fl.StringVar(&cfg.StaticKeysFile, "static-keys-file", "",
 		"`file` that lists clients without a user record, one \"PUBLIC-USER-NKEY [admin|system]\" per line; system is "+
 			"for NATS tools in account SYS")
-	fl.StringVar(&cfg.TLSCert, "tls-cert", "", "`file` with the TLS certificate for client connections; empty for no TLS")
+	fl.StringVar(&cfg.TLSCert, "tls-cert", "", "`file` with the TLS certificate for clients and leaf nodes")
 	fl.StringVar(&cfg.TLSKey, "tls-key", "", "`file` with the key of --tls-cert, mode 0600 or 0400")
 	fl.StringVar(&cfg.TLSCA, "tls-ca", "",
 		"`file` with the CAs that sign client certificates, for --tls-client-auth verify")
 	fl.StringVar(&cfg.TLSClientAuth, "tls-client-auth", cfg.TLSClientAuth,
 		"whether clients need a certificate: none or verify")
 	fl.StringVar(&cfg.ClusterTLSCert, "cluster-tls-cert", "",
-		"`file` with this node's TLS certificate for incoming and outgoing routes; empty for no TLS")
+		"`file` with this node's TLS certificate for incoming and outgoing routes")
 	fl.StringVar(&cfg.ClusterTLSKey, "cluster-tls-key", "",
 		"`file` with the key of --cluster-tls-cert, mode 0600 or 0400")
 	fl.StringVar(&cfg.ClusterTLSCA, "cluster-tls-ca", "",
 		"`file` with the CAs that sign route certificates; must differ from the client CAs")
+	fl.BoolVar(&cfg.NoTLS, "no-tls", false,
+		"let ports without a certificate listen beyond loopback; messages and the route password then cross the "+
+			"network in plain text")
 	fl.StringVar(&cfg.OIDCIssuer, "oidc-issuer", "",
 		"`URL` of the OpenID Connect issuer for single sign-on; empty for none")
 	fl.StringVar(&cfg.OIDCAudience, "oidc-audience", "",

@@ -59,3 +59,17 @@ func TestTheHarnessMayListenAnywhere(t *testing.T) {
 		t.Errorf("exit code %d:\n%s", code, out)
 	}
 }
+
+func TestServeRefusesPlainText(t *testing.T) {
+	server, err := membershipd.DescribeServer(nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	hasFixes := server.MissingFixes == 0 // otherwise no flag lets the node listen
+	if out, code := checkExposedNode(t); code != exitUsage || hasFixes && !strings.Contains(out, "--no-tls") {
+		t.Errorf("without certificates, the exit code is %d:\n%s", code, out)
+	}
+	if out, code := checkExposedNode(t, "UNIBUS_NO_TLS=true"); (code == exitOK) != hasFixes {
+		t.Errorf("with --no-tls, the exit code is %d:\n%s", code, out)
+	}
+}

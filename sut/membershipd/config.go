@@ -77,6 +77,8 @@ type Config struct {
 	OIDCRoles        []string // GROUP:ROLE, the first that fits counts; empty for users that administrators add
 	OIDCGroups       string   // the claim with the groups
 	OIDCClients      []string // see sso.Issuer.AllowClients
+	// NoTLS lets ports without a certificate listen beyond loopback. Ports with a certificate still use TLS.
+	NoTLS bool
 	certs.Files
 	Sites
 	LameDuck     time.Duration

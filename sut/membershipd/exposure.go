@@ -11,12 +11,17 @@ import (
 )
 
 // This file decides whether a node may listen on addresses that other hosts can reach. A node that listens only on
-// loopback cannot be part of a cluster of several hosts, so it is a trial or a test, and may run with any build.
+// loopback cannot be part of a cluster of several hosts, so it is a trial or a test, and may run with any build and
+// without certificates.
 
 // A listenAddress is an address on which the node accepts connections.
 type listenAddress struct {
 	setting string // the flag or the setting that has the address
 	address string // host:port; "" if the node does not open this port
+	// missingCert is the flag that would encrypt this port, if that flag is not set. It is always "" for the HTTP ports,
+	// which carry no messages or passwords, and for the websocket port, which needs a certificate or an explicit no_tls
+	// on every address; see checkSettings.
+	missingCert string
 }
 
 // exposedAddresses returns the node's listen addresses that other hosts may be able to reach.
@@ -25,10 +30,17 @@ func (c Config) exposedAddresses() (exposed []listenAddress) {
 	if w := &c.settings().Options.Websocket; w.Port != 0 {
 		websocket = net.JoinHostPort(anyHost(w.Host), strconv.Itoa(w.Port))
 	}
+	var clientCert, routeCert string
+	if c.TLSCert == "" {
+		clientCert = "--tls-cert"
+	}
+	if c.ClusterTLSCert == "" {
+		routeCert = "--cluster-tls-cert"
+	}
 	for _, l := range []listenAddress{
-		{setting: "--client-listen", address: c.ClientListen},
-		{setting: "--cluster-listen", address: c.ClusterListen},
-		{setting: "--leafnode-listen", address: c.LeafnodeListen},
+		{setting: "--client-listen", address: c.ClientListen, missingCert: clientCert},
+		{setting: "--cluster-listen", address: c.ClusterListen, missingCert: routeCert},
+		{setting: "--leafnode-listen", address: c.LeafnodeListen, missingCert: clientCert},
 		{setting: "websocket.listen", address: websocket},
 		{setting: "--http-listen", address: c.HTTPListen},
 		{setting: "--monitor-listen", address: c.MonitorListen},
@@ -45,7 +57,23 @@ func (c Config) checkExposure() error {
 	if c.TestCluster {
 		return nil
 	}
-	return checkServerFixes(c.exposedAddresses(), len(workaround.UnguardedBugs()))
+	exposed := c.exposedAddresses()
+	if err := checkServerFixes(exposed, len(workaround.UnguardedBugs())); err != nil {
+		return err
+	}
+	return c.checkEncrypted(exposed)
+}
+
+// checkEncrypted refuses an exposed address without a certificate, unless the operator has accepted that.
+func (c Config) checkEncrypted(exposed []listenAddress) error {
+	for _, l := range exposed {
+		if l.missingCert != "" && !c.NoTLS {
+			return fmt.Errorf("%s %s: without %s, messages and logins would cross the network in plain text; give a "+
+				"certificate, listen on 127.0.0.1, or give --no-tls (UNIBUS_NO_TLS=true) if nobody else can read that "+
+				"network", l.setting, l.address, l.missingCert)
+		}
+	}
+	return nil
 }
 
 // checkServerFixes refuses any exposed address if the embedded server has known bugs that no workaround prevents. No

@@ -49,3 +49,34 @@ func TestAServerThatLacksFixesListensOnlyOnLoopback(t *testing.T) {
 		}
 	}
 }
+
+func TestPlainTextStaysOnLoopback(t *testing.T) {
+	for _, tc := range []struct{ setting, without, want string }{
+		{"--client-listen", "clients", "--tls-cert"},
+		{"--client-listen", "routes", ""},
+		{"--cluster-listen", "routes", "--cluster-tls-cert"},
+		{"--cluster-listen", "clients", ""},
+		{"--leafnode-listen", "clients", "--tls-cert"},
+		{"websocket.listen", "clients", ""}, // its no_tls is as explicit as the flag
+		{"--http-listen", "clients", ""},
+		{"--monitor-listen", "clients", ""},
+	} {
+		for _, host := range []string{"", "0.0.0.0", "[::]", "192.0.2.1", "127.0.0.1"} {
+			c := listeningOn(t, tc.setting, host)
+			if tc.without == "clients" {
+				c.TLSCert, c.TLSKey = "", ""
+			} else {
+				c.ClusterTLSCert, c.ClusterTLSKey, c.ClusterTLSCA = "", "", ""
+			}
+			refused := tc.want != "" && host != "127.0.0.1"
+			err := c.checkEncrypted(c.exposedAddresses())
+			if (err != nil) != refused || refused && !strings.Contains(err.Error(), "without "+tc.want) {
+				t.Errorf("%+v on %q: %v", tc, host, err)
+			}
+			c.NoTLS = true
+			if err := c.checkEncrypted(c.exposedAddresses()); err != nil {
+				t.Errorf("%+v on %q with --no-tls: %v", tc, host, err)
+			}
+		}
+	}
+}

@@ -25,6 +25,7 @@ const settings = `cat >>/etc/unibus/membershipd.env <<'EOF'
 UNIBUS_NAME=%s
 UNIBUS_ROUTES=%s
 UNIBUS_HTTP_LISTEN=0.0.0.0:8080
+UNIBUS_NO_TLS=true
 EOF
 install -o unibus -g unibus -m 0400 /dev/stdin /etc/unibus/secrets/cluster.pass <<<'only for this test'
 `
