@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strconv"
 	"strings"
 
 	"github.com/nats-io/nats.go/jetstream"
@@ -31,7 +32,7 @@ type operation func(ctx context.Context, js jetstream.JetStream, n int) error
 type load struct {
 	name, doc        string
 	clients, streams int
-	syncs            int // number of consecutive syncs that a durable operation must wait for
+	syncs            int // number of consecutive syncs that a durable operation must wait for; 0 for a read
 	config           config
 	// setUp sets up the load and returns its operation. Background work stops when the context ends.
 	setUp func(load, context.Context, *target) (operation, error)
@@ -49,6 +50,9 @@ var loads = []load{
 	{name: "kv", doc: "overwrite one of 1,000 keys, as in a bucket",
 		clients: manyClients, streams: 1, syncs: 1, config: config{Replicas: 3, MaxMsgsPerSubject: 1},
 		setUp: load.publishers},
+	{name: "kv-get", doc: "read one of 1,000 keys with kv.Get",
+		clients: manyClients, streams: 1, config: config{Replicas: 3, MaxMsgsPerSubject: 1, AllowDirect: true},
+		setUp: load.readers},
 	{name: "queue", doc: "publish, deliver and ack a job of a work queue",
 		clients: manyClients, streams: 1, syncs: 2, config: config{Replicas: 3, Retention: jetstream.WorkQueuePolicy},
 		setUp: load.workers},
@@ -76,7 +80,15 @@ func Help() string {
 	return strings.Join(lines, "\n")
 }
 
-func (l load) stream(n int) string { return fmt.Sprint(l.name, "-", n%l.streams) }
+// isBucket reports whether the load's stream is a key-value bucket, which has the load's name.
+func (l load) isBucket() bool { return l.config.AllowDirect }
+
+func (l load) stream(n int) string {
+	if l.isBucket() {
+		return "KV_" + l.name
+	}
+	return fmt.Sprint(l.name, "-", n%l.streams)
+}
 
 // prepare creates the load's streams, warms them up, and returns the operation to measure. The warm-up fills
 // streams that have a limit, so that every measured write evicts a message.
@@ -84,6 +96,9 @@ func (l load) prepare(ctx context.Context, t *target) (operation, error) {
 	err := await.Each(l.streams, func(i int) error {
 		c := l.config
 		c.Name, c.Subjects = l.stream(i), []string{l.stream(i) + ".*"}
+		if l.isBucket() {
+			c.Subjects = []string{"$KV." + l.name + ".>"}
+		}
 		return testbed.CreateStream(ctx, t.conns[0], c)
 	})
 	if err != nil {
@@ -126,6 +141,36 @@ func (l load) publish(ctx context.Context, js jetstream.JetStream, n int) error 
 	}
 	_, err := js.Publish(ctx, fmt.Sprint(l.stream(n), ".", key), payload)
 	return err
+}
+
+// readers fills the bucket, and returns an operation that reads one key.
+func (l load) readers(ctx context.Context, t *target) (operation, error) {
+	buckets := map[jetstream.JetStream]jetstream.KeyValue{}
+	for _, js := range t.conns {
+		err := testbed.Retry(ctx, func(ctx context.Context) (err error) {
+			buckets[js], err = js.KeyValue(ctx, l.name)
+			return err
+		})
+		if err != nil {
+			return nil, fmt.Errorf("open the bucket: %w", err)
+		}
+	}
+	err := await.Each(l.clients, func(client int) (err error) {
+		for key := client; key < capacity && err == nil; key += l.clients {
+			err = testbed.Retry(ctx, func(ctx context.Context) error {
+				_, err := buckets[t.conns[0]].Put(ctx, strconv.Itoa(key), payload)
+				return err
+			})
+		}
+		return err
+	})
+	return func(ctx context.Context, js jetstream.JetStream, n int) error {
+		_, err := buckets[js].Get(ctx, strconv.Itoa(n%capacity))
+		if errors.Is(err, jetstream.ErrKeyNotFound) {
+			return nil // on nats-server, a lagging follower may answer
+		}
+		return err
+	}, err
 }
 
 // workers starts consuming on each node. Its operation publishes a job, takes any delivered job, and acks that

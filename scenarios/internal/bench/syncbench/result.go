@@ -30,7 +30,8 @@ type Row struct {
 	Membershipd Cost   `json:"membershipd"`
 	NATSAlways  Cost   `json:"nats_server_always"`
 	NATSDefault Cost   `json:"nats_server_default"`
-	// DiskLimit is the theoretical maximum rate: all clients share each sync, and nothing else takes time.
+	// DiskLimit is the theoretical maximum rate: all clients share each sync, and nothing else takes time. It is 0
+	// for a load that only reads.
 	DiskLimit      float64     `json:"disk_limit"`
 	ProcessorRatio stats.Ratio `json:"processor_ratio"` // Membershipd's CPU time over NATSAlways's, paired by round
 }
@@ -50,10 +51,14 @@ func rowOf(l load, samples []sample, syncMS float64) Row {
 		}
 	}
 	median := func(i int) Cost { return Cost{stats.SpreadOf(rates[i]).Median, stats.SpreadOf(times[i]).Median} }
+	var diskLimit float64
+	if l.syncs > 0 {
+		// Each client finishes one operation in l.syncs syncs, and a second has 1000 ms.
+		diskLimit = float64(l.clients) * 1000 / (float64(l.syncs) * syncMS)
+	}
 	return Row{Load: l.name, Clients: l.clients,
 		Membershipd: median(membershipd), NATSAlways: median(natsAlways), NATSDefault: median(natsDefault),
-		// Each client finishes one operation in l.syncs syncs, and a second has 1000 ms.
-		DiskLimit:      float64(l.clients) * 1000 / (float64(l.syncs) * syncMS),
+		DiskLimit:      diskLimit,
 		ProcessorRatio: stats.Paired(times[membershipd], times[natsAlways], stats.Confidence)}
 }
 
@@ -78,7 +83,11 @@ func (r Result) Markdown() string {
 	line("row", "membershipd", "nats, always", "nats, 2m", "disk's limit", "CPU ratio")
 	line("---", "---", "---", "---", "---", "---")
 	for _, row := range r.Rows {
-		line(row.Load, row.Membershipd.cell(), row.NATSAlways.cell(), row.NATSDefault.cell(), formatCount(row.DiskLimit),
+		diskLimit := "none"
+		if row.DiskLimit > 0 {
+			diskLimit = formatCount(row.DiskLimit)
+		}
+		line(row.Load, row.Membershipd.cell(), row.NATSAlways.cell(), row.NATSDefault.cell(), diskLimit,
 			fmt.Sprintf("%.2f", row.ProcessorRatio.Estimate))
 	}
 	_ = t.Flush() // a Builder cannot fail
