@@ -320,7 +320,7 @@ notes:
   lame-duck: {documented: true}
   last-deleted: {cause: traced, shared: true}
   memory-leaderless: {cause: inferred}
-  mirror-reads: {text: membershipd only shortens this time to about 10 s.}
+  mirror-reads: {text: "On membershipd, a mirror answers only [if you ask for it](clients.md#reads)."}
   orphan-consumers: {cause: traced, shared: true, text: An interest stream keeps that consumer's messages meanwhile.}
   paced-redelivery: {shared: true, text: A rate limit has the same effect.}
   pending-replayed: {cause: inferred}
@@ -339,5 +339,5 @@ notes:
     text: "Set `allow_rollup_hdrs: false`. membershipd allows it only to administrators."
   scaled: {text: Restarting the stream's first node can be enough.}
   schedule-crash: {cause: inferred}
-  stale-reads: {documented: true}
+  stale-reads: {documented: true, text: "On membershipd, [the leader answers](clients.md#reads)."}
   stream-loops: {cause: traced, shared: true}

@@ -6,7 +6,7 @@
 // it: at the start, or after a clean stop when the server opens it. A background check would not be
 // enough, because a consumer may reach the damage first: nats-server then skips the message silently, and
 // a snapshot reports it to other replicas as deleted. Keeping an unverified replica from leading would not
-// be enough either, because followers answer direct gets.
+// be enough either, because followers may answer direct gets.
 //
 // The node decides for each hole in each stream and Raft log, whatever else is damaged and whichever
 // nodes run:

@@ -86,7 +86,7 @@ func Copies() engine.Scenario {
 				engine.Claim("bucket-mirror-complete", "The mirror of a bucket ends up with the same revisions as its origin.",
 					check.StreamCopy{Target: bucketMirror, Origins: []string{traffic.OrdersBucket}, Mirror: true, MinMessages: 20}),
 				engine.Claim("reads-are-fresh", fmt.Sprintf("No direct get returns a value that was overwritten more than %d s "+
-					"earlier, even though the mirror also answers direct gets.", maxOldRead),
+					"earlier, even if the mirror also answers direct gets.", maxOldRead),
 					check.StaleReads{Target: traffic.OrdersBucket, MaxAgeSeconds: maxOldRead}),
 				engine.Claim("refunds-intact", "No acknowledged message in REFUNDS is lost.",
 					check.StreamAccounting{Target: refundsStream, MinAcked: 50}),

@@ -42,6 +42,7 @@ type Guard struct {
 	quarantine  *diverged.Dir     // keeps a copy of messages that a repair discards
 	log         *slog.Logger
 	failOn      func(error)
+	reads       *readForwarder // takes direct gets to the stream leader
 
 	mu      sync.Mutex
 	streams map[streamName]*stream // guarded by mu; see streamFor
@@ -79,7 +80,7 @@ type streamName struct{ Account, Stream string }
 func New(srv *server.Server, workarounds *workaround.Set, owner *leadership.Owner, quarantine *diverged.Dir,
 	log *slog.Logger, failOn func(error)) *Guard {
 	return &Guard{srv: srv, workarounds: workarounds, leadership: owner, quarantine: quarantine, log: log,
-		failOn: failOn, streams: map[streamName]*stream{}}
+		failOn: failOn, reads: &readForwarder{srv: srv, log: log}, streams: map[streamName]*stream{}}
 }
 
 // assignments returns access to the meta group's assignments, or nil until the meta group runs. Hooks
@@ -163,8 +164,10 @@ func (g *Guard) tickStreams(ctx context.Context, assigner *seam.Assigner) {
 			s.tick(clock.remainingGrace)
 			g.tickStandIns(assigner, name, s) // hidden consumers that keep an interest stream's messages
 			s.checkInterest()
+			g.routeDirectGets(name, s.replica, nil)
 		}
 	}
+	g.drainDirectGets()
 }
 
 // unmarkAssignedStreams removes the restore marker of each stream that has accepted an assignment, and so is no longer

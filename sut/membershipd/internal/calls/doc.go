@@ -16,8 +16,8 @@
 //	stream.go          when a store removes messages, and on every tick (once a second) for each local stream
 //	assignments.go     every few ticks for each assignment in the cluster
 //
-// space.go uses the same mechanisms to keep writes out of a node's reserve of disk space, and replica_count.go to
-// replicate streams by default.
+// space.go uses the same mechanisms to keep writes out of a node's reserve of disk space, replica_count.go to
+// replicate streams by default, and direct_gets.go to let only a stream's leader answer direct gets.
 //
 // # Rules
 //

@@ -31,6 +31,7 @@ func (g *Guard) RegisterHooks(events *seam.Events) {
 			events.On(h.kind, h.run)
 		}
 	}
+	g.hookDirectGets(events)
 }
 
 // hook is the action of one workaround at one kind of server event. The server's goroutine waits for it.

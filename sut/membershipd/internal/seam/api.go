@@ -56,8 +56,8 @@ func (c *Call) Refuse(why *server.ApiError) {
 	sendAPIErrResponse(c.srv, c.sender, c.Account, c.Subject, c.reply, string(c.Body), string(answer))
 }
 
-// apiHandler has the signature of nats-server's msgHandler.
-type apiHandler func(sub *subscription, c *client, account *server.Account, subject, reply string, raw []byte)
+// msgHandler has the signature of nats-server's msgHandler.
+type msgHandler func(sub *subscription, c *client, account *server.Account, subject, reply string, raw []byte)
 
 // Intercept makes handle the first handler for an API subject such as server.JSApiStreamUpdate. JetStream must be
 // running. handle runs in the API's small worker pool, so it must not block.
@@ -154,7 +154,7 @@ func (l *borrowedClient) giveBack() {
 }
 
 // precededBy returns a handler that calls handle, and runs h when the Call proceeds.
-func (h apiHandler) precededBy(handle func(*Call), srv *server.Server) apiHandler {
+func (h msgHandler) precededBy(handle func(*Call), srv *server.Server) msgHandler {
 	return func(sub *subscription, worker *client, system *server.Account, subject, reply string, raw []byte) {
 		info, err := decodeRequest(srv, worker, raw)
 		if err != nil {

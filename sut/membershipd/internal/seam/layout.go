@@ -134,7 +134,7 @@ var (
 
 	newSubscription      = allocator[subscription]()
 	subSubject           = find[subscription, []byte]("subject")
-	subHandler           = find[subscription, apiHandler]("icb")
+	subHandler           = find[subscription, msgHandler]("icb")
 	sublistRoot          = find[server.Sublist, *level]("root")
 	levelLiterals        = find[level, map[string]*node]("nodes")
 	levelPartialWildcard = find[level, *node]("pwc")

@@ -46,11 +46,17 @@ func encodeUpdateStreamAssignment(sa *streamAssignment) []byte
 //go:linkname errDeletedMsg github.com/nats-io/nats-server/v2/server.errDeletedMsg
 var errDeletedMsg error
 
+//go:linkname requiresNewerAPI github.com/nats-io/nats-server/v2/server.errorOnRequiredApiLevel
+func requiresNewerAPI(header []byte) bool
+
 //go:linkname getMessageTTL github.com/nats-io/nats-server/v2/server.getMessageTTL
 func getMessageTTL(header []byte) (int64, error)
 
 //go:linkname isControlHeader github.com/nats-io/nats-server/v2/server.isControlHdr
 func isControlHeader(header []byte) bool
+
+//go:linkname jsRequestHandler github.com/nats-io/nats-server/v2/server.jsRequestHandler
+func jsRequestHandler(handle msgHandler) msgHandler
 
 //go:linkname sliceHeader github.com/nats-io/nats-server/v2/server.sliceHeader
 func sliceHeader(name string, header []byte) []byte
@@ -74,6 +80,9 @@ func streamsOf(account *server.Account) []*stream
 
 //go:linkname closeConnection github.com/nats-io/nats-server/v2/server.(*client).closeConnection
 func closeConnection(client *client, reason server.ClosedState)
+
+//go:linkname splitMessage github.com/nats-io/nats-server/v2/server.(*client).msgParts
+func splitMessage(client *client, raw []byte) (header, body []byte)
 
 //go:linkname processSubsOnConfigReload github.com/nats-io/nats-server/v2/server.(*client).processSubsOnConfigReload
 func processSubsOnConfigReload(client *client, accounts map[string]struct{})
@@ -304,6 +313,9 @@ func shutdownRaftNodes(srv *server.Server)
 //go:linkname stepdownRaftNodes github.com/nats-io/nats-server/v2/server.(*Server).stepdownRaftNodes
 func stepdownRaftNodes(srv *server.Server)
 
+//go:linkname sysSubscribe github.com/nats-io/nats-server/v2/server.(*Server).sysSubscribe
+func sysSubscribe(srv *server.Server, subject string, handle msgHandler) (*subscription, error)
+
 //go:linkname ackInStream github.com/nats-io/nats-server/v2/server.(*stream).ackMsg
 func ackInStream(stream *stream, consumer *consumer, seq uint64) bool
 
@@ -344,12 +356,23 @@ func processCatchupMsg(stream *stream, command []byte) (uint64, error)
 func proposeMsg(stream *stream, subject, reply string, header, body []byte, trace *msgTrace,
 	sourced bool) error
 
+//go:linkname processDirectGetLast github.com/nats-io/nats-server/v2/server.(*stream).processDirectGetLastBySubjectRequest
+func processDirectGetLast(stream *stream, sub *subscription, sender *client, account *server.Account,
+	subject, reply string, raw []byte)
+
+//go:linkname processDirectGet github.com/nats-io/nats-server/v2/server.(*stream).processDirectGetRequest
+func processDirectGet(stream *stream, sub *subscription, sender *client, account *server.Account,
+	subject, reply string, raw []byte)
+
 //go:linkname processMsg github.com/nats-io/nats-server/v2/server.(*stream).processJetStreamMsg
 func processMsg(stream *stream, subject, reply string, header, body []byte, lastSeq uint64, timestamp int64,
 	trace *msgTrace, sourced, needIsolation bool) error
 
 //go:linkname purgeMsgIDs github.com/nats-io/nats-server/v2/server.(*stream).purgeMsgIds
 func purgeMsgIDs(stream *stream)
+
+//go:linkname queueSubscribe github.com/nats-io/nats-server/v2/server.(*stream).queueSubscribeInternal
+func queueSubscribe(stream *stream, subject, queue string, handle msgHandler) (*subscription, error)
 
 //go:linkname resetClusteredState github.com/nats-io/nats-server/v2/server.(*stream).resetClusteredState
 func resetClusteredState(stream *stream, node server.RaftNode, why error) bool

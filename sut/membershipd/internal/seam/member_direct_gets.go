@@ -2,7 +2,7 @@ package seam
 
 import "errors"
 
-// This file keeps a stream replica (Member) from answering direct gets, which any replica may otherwise serve.
+// This file keeps a stream replica (Member) from answering direct gets, even if it leads.
 // streamDirectGets lists the private fields in which the server keeps its subscriptions for them (layout.go).
 
 // noSubscription is the placeholder that StopDirectGets leaves in place of the stream's subscriptions.
@@ -13,6 +13,9 @@ var noSubscription = newSubscription()
 func (m Member) StopDirectGets() {
 	m.lock().Lock()
 	defer m.lock().Unlock()
+	if r := routerOf(m.stream); r != nil {
+		r.stopped = true
+	}
 	m.replaceDirectGetSubs(noSubscription)
 }
 
@@ -20,6 +23,10 @@ func (m Member) StopDirectGets() {
 func (m Member) ResumeDirectGets() (err error) {
 	m.lock().Lock()
 	defer m.lock().Unlock()
+	if r := routerOf(m.stream); r != nil { // see Machine.RouteDirectGets
+		r.stopped = false
+		return r.updateSubscriptions()
+	}
 	m.replaceDirectGetSubs(nil)
 	cfg := m.StreamConfig()
 	if cfg.AllowDirect {
@@ -35,9 +42,19 @@ func (m Member) ResumeDirectGets() (err error) {
 // value. The caller must hold the stream's lock.
 func (m Member) replaceDirectGetSubs(to *subscription) {
 	for _, field := range streamDirectGets {
-		if sub := *field.of(m.stream); sub != noSubscription {
-			streamUnsubscribe(m.stream, sub)
-		}
-		*field.of(m.stream) = to
+		replaceSubscription(m.stream, field, to)
 	}
+}
+
+// replaceSubscription ends the subscription in one of a stream's fields, and sets the field to the given value. The
+// caller must hold the stream's lock.
+func replaceSubscription(s *stream, f field[stream, *subscription], to *subscription) {
+	if sub := *f.of(s); !isPlaceholder(sub) {
+		streamUnsubscribe(s, sub)
+	}
+	*f.of(s) = to
+}
+
+func isPlaceholder(sub *subscription) bool {
+	return sub == noSubscription || sub == reservedSubscription
 }

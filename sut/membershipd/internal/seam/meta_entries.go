@@ -65,19 +65,23 @@ func OnAssignments(srv *server.Server, f func(assignment []byte, late bool) []by
 func (j *JetStream) OnConfigUpdates(meta server.RaftNode, f func(account string, old, next *server.StreamConfig)) {
 	onCommitted(meta, func(committed *server.CommittedEntry) {
 		for _, e := range committed.Entries {
-			if !hasOp(e, opUpdateStream) {
-				continue
-			}
-			var edit struct {
-				Client server.ClientInfo
-				Stream server.StreamConfig
-			}
-			if json.Unmarshal(e.Data[1:], &edit) == nil {
-				account := cmp.Or(edit.Client.Service, edit.Client.Account) // as in ClientInfo.serviceAccount
-				f(account, j.tryConfig(account, edit.Stream.Name), &edit.Stream)
+			if account, next, ok := decodeUpdate(e); ok {
+				f(account, j.tryConfig(account, next.Name), next)
 			}
 		}
 	})
+}
+
+// decodeUpdate returns a stream's account and new configuration, or false if the entry is not a stream update.
+func decodeUpdate(e *server.Entry) (account string, next *server.StreamConfig, ok bool) {
+	var update struct {
+		Client server.ClientInfo
+		Stream server.StreamConfig
+	}
+	if !hasOp(e, opUpdateStream) || json.Unmarshal(e.Data[1:], &update) != nil {
+		return "", nil, false
+	}
+	return cmp.Or(update.Client.Service, update.Client.Account), &update.Stream, true // as in ClientInfo.serviceAccount
 }
 
 // tryConfig returns a stream's applied configuration, or nil if there is none or the JetStream lock is taken.
@@ -116,7 +120,8 @@ type ConsumerEntry struct {
 // Assigned reports whether the entry assigns the consumer rather than removes it.
 func (c ConsumerEntry) Assigned() bool { return c.entry.Data[0] == opAssignConsumer }
 
-// AssignmentHooks runs functions just before and just after the server applies the assignment or removal of a consumer.
+// AssignmentHooks runs functions just before and just after the server applies the assignment or removal of a consumer,
+// or the update of a stream.
 //
 // The server has no hook at those points, so we insert cues into the apply queue, around the real entry. A cue is the
 // assignment of a consumer to a stream that cannot exist, such as "*17". The server skips it with a debug line, at a
@@ -134,18 +139,34 @@ type AssignmentHooks struct {
 // returns to run before and after the server applies it. Either function may be nil. plan runs under the lock of the
 // meta group's Raft node.
 func (q *AssignmentHooks) Around(meta server.RaftNode, plan func(ConsumerEntry) (before, after func())) {
+	q.aroundEntries(meta, func(e *server.Entry) (before, after func()) {
+		consumer := ConsumerEntry{entry: e}
+		if !hasOp(e, opAssignConsumer, opRemoveConsumer) || json.Unmarshal(e.Data[1:], &consumer) != nil {
+			return nil, nil
+		}
+		return plan(consumer)
+	})
+}
+
+// AroundUpdates is like [AssignmentHooks.Around], for each update of a stream's configuration.
+func (q *AssignmentHooks) AroundUpdates(meta server.RaftNode,
+	plan func(account string, next *server.StreamConfig) (before, after func())) {
+	q.aroundEntries(meta, func(e *server.Entry) (before, after func()) {
+		account, next, ok := decodeUpdate(e)
+		if !ok {
+			return nil, nil
+		}
+		return plan(account, next)
+	})
+}
+
+// aroundEntries inserts cues for the functions that plan returns, before and after each committed entry.
+func (q *AssignmentHooks) aroundEntries(meta server.RaftNode, plan func(*server.Entry) (before, after func())) {
 	onCommitted(meta, func(c *server.CommittedEntry) {
 		var cued []*server.Entry
 		var copied int // number of c.Entries that are already in cued
 		for i, e := range c.Entries {
-			if !hasOp(e, opAssignConsumer, opRemoveConsumer) {
-				continue
-			}
-			consumer := ConsumerEntry{entry: e}
-			if json.Unmarshal(e.Data[1:], &consumer) != nil {
-				continue
-			}
-			if before, after := plan(consumer); before != nil || after != nil {
+			if before, after := plan(e); before != nil || after != nil {
 				cued = append(cued, c.Entries[copied:i]...)
 				cued = q.appendCue(cued, before)
 				cued = append(cued, e)

@@ -15,7 +15,8 @@ import (
 func TestServerHasRestatedConstants(t *testing.T) {
 	t.Parallel()
 	scope := readServer(t).pkg.Scope()
-	want := map[string]string{"defaultMetaGroupName": strconv.Quote(metaGroup)}
+	want := map[string]string{"defaultMetaGroupName": strconv.Quote(metaGroup),
+		"dgetGroup": strconv.Quote(directGetQueue), "inboxRespSubj": strconv.Quote(systemInbox)}
 	for name, n := range map[string]int64{
 		"assignStreamOp": opAssignStream, "assignConsumerOp": opAssignConsumer, "removeConsumerOp": opRemoveConsumer,
 		"updateStreamOp": opUpdateStream,

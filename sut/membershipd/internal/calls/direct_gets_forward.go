@@ -1,0 +1,253 @@
+package calls
+
+import (
+	"bytes"
+	"fmt"
+	"log/slog"
+	"strconv"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/nats-io/nats-server/v2/server"
+
+	"github.com/unibus/unibus/sut/membershipd/internal/seam"
+)
+
+// This file takes a direct get from a follower to the stream leader (see direct_gets.go for why).
+//
+// The follower sends the request to the leader's node in the system account. The leader responds straight to the
+// client, and tells the follower whether it did. The follower keeps the request until then, and retries if the leader
+// declines or is replaced. So an election delays a read, but does not fail it. The client's permissions were checked
+// when its node accepted the request, and the response reaches the client by the usual path.
+//
+// A leader whose contents are in doubt, for example after a restart, answers no direct gets (package leadership). It
+// delegates the request instead: the follower answers once it has applied the log up to the leader's commit index,
+// which covers every acknowledged write.
+//
+// The messages go to readsSubject plus the receiver's Raft peer ID. Their fields are separated by spaces:
+//
+//	get <id> <sender's peer ID> <account> <stream> <subject> <reply subject> <body>
+//	answered <id>
+//	declined <id>
+//	delegated <id> <commit index>
+
+const (
+	readsSubject = "unibus.reads."
+
+	verbGet       = "get"
+	verbAnswered  = "answered"
+	verbDeclined  = "declined"
+	verbDelegated = "delegated"
+
+	// leaderWait is how long a request waits for a leader. It is below nats.go's default timeout of 5 s, so that the
+	// client learns that the stream is unavailable.
+	leaderWait = 4 * time.Second
+	// leaderPollInterval is how often a waiting request looks for a new leader.
+	leaderPollInterval = 20 * time.Millisecond
+	// drainWait is how long a stopping node waits for the requests that it holds.
+	drainWait = 500 * time.Millisecond
+	// earlierReleaseDelay is how long a reachable node must lack the subscription to readsSubject to count as an
+	// earlier release. The subscriptions of a new route do not arrive all at once.
+	earlierReleaseDelay = 250 * time.Millisecond
+
+	// maxHeldBytes limits the memory for the requests that one node holds. Each counts as its size plus
+	// requestOverhead, which stands for its goroutine.
+	maxHeldBytes    = 256 << 20
+	requestOverhead = 4 << 10
+)
+
+// A readForwarder forwards one node's direct gets to stream leaders, and answers the direct gets of other nodes.
+type readForwarder struct {
+	srv *server.Server
+	log *slog.Logger
+
+	listenOnce sync.Once
+	self       string // this node's Raft peer ID; set by listen
+
+	accounts  sync.Map // has the name of each account in which a replica routes its direct gets
+	draining  atomic.Bool
+	heldBytes atomic.Int64
+	lastID    atomic.Uint64
+	verdicts  sync.Map // maps a forwarded request's ID to a chan readVerdict
+	deafSince sync.Map // maps a peer ID to the time.Time since which that node is reachable but not subscribed
+}
+
+// A readVerdict is the leader's report on a forwarded request. The zero value means that none has arrived.
+type readVerdict struct {
+	verb   string
+	commit uint64 // set with verbDelegated
+}
+
+// listen subscribes to the other nodes' messages, unless it has done so before.
+func (f *readForwarder) listen() {
+	f.listenOnce.Do(func() {
+		f.self = f.srv.Node()
+		f.lastID.Store(uint64(time.Now().UnixNano())) //nolint:gosec // positive; IDs must differ from an earlier run's
+		if err := seam.SubscribeSystem(f.srv, readsSubject+f.self, f.receive); err != nil && f.srv.Running() {
+			f.log.Warn("this node cannot receive the direct gets that followers forward", "error", err)
+		}
+	})
+}
+
+// divert takes over a request that a local replica may not answer at once. It does not block.
+func (f *readForwarder) divert(name streamName, replica seam.Machine, get seam.DirectGet) {
+	size := int64(requestOverhead + len(get.Subject) + len(get.Reply) + len(get.Body))
+	if f.heldBytes.Add(size) > maxHeldBytes {
+		f.heldBytes.Add(-size)
+		replica.RefuseDirectGet(get)
+		return
+	}
+	go func() {
+		defer f.heldBytes.Add(-size)
+		deadline := time.Now().Add(leaderWait)
+		for !f.tryToAnswer(name, replica, get, deadline) && !replica.Closed() {
+			if time.Now().After(deadline) {
+				replica.RefuseDirectGet(get)
+				return
+			}
+			time.Sleep(leaderPollInterval)
+		}
+	}()
+}
+
+// tryToAnswer makes one attempt to have a request answered, and reports whether it succeeded.
+func (f *readForwarder) tryToAnswer(name streamName, replica seam.Machine, get seam.DirectGet,
+	deadline time.Time) bool {
+	node := replica.Node()
+	if leadsStream(replica, node) || replica.MayAnswerAsFollower() {
+		return replica.AnswerDirectGet(get)
+	}
+	if node == nil {
+		return false
+	}
+	leader := node.GroupLeader()
+	switch {
+	case leader == "" || leader == f.self: // a new leader first applies its log
+		return false
+	case f.srv.SystemAccount().SubscriptionInterest(readsSubject + leader):
+		f.deafSince.Delete(leader)
+		verdict := f.forward(name, get, node, leader, deadline)
+		if verdict.verb == verbDelegated {
+			return awaitApplied(node, verdict.commit, deadline) && !replica.CatchingUp() && replica.AnswerDirectGet(get)
+		}
+		return verdict.verb == verbAnswered
+	case f.runsEarlierRelease(leader):
+		// That leader takes no forwarded requests. Until it is upgraded, answer as its own release would.
+		return !replica.CatchingUp() && replica.AnswerDirectGet(get)
+	default:
+		return false
+	}
+}
+
+// leadsStream reports whether a replica has every acknowledged write. node is its Raft node, which a replicated stream
+// lacks while it starts or restarts its Raft group.
+func leadsStream(replica seam.Machine, node server.RaftNode) bool {
+	if node == nil {
+		return replica.Config().Replicas <= 1
+	}
+	return node.Leader()
+}
+
+// awaitApplied waits until a Raft node has applied its log up to index. It returns false at the deadline.
+func awaitApplied(node server.RaftNode, index uint64, deadline time.Time) bool {
+	for time.Now().Before(deadline) {
+		if _, _, applied := node.Progress(); applied >= index {
+			return true
+		}
+		time.Sleep(leaderPollInterval)
+	}
+	return false
+}
+
+// runsEarlierRelease tells why a node is not subscribed to readsSubject: true if its release does not forward direct
+// gets, and false if it is down or cut off.
+func (f *readForwarder) runsEarlierRelease(peer string) bool {
+	if !seam.Reachable(f.srv, peer) {
+		f.deafSince.Delete(peer)
+		return false
+	}
+	since, _ := f.deafSince.LoadOrStore(peer, time.Now())
+	return time.Since(since.(time.Time)) >= earlierReleaseDelay
+}
+
+// forward sends a request to the leader, and returns the leader's verdict. It gives up at the deadline, or when another
+// leader is known. It never resends to a leader that is merely slow, because the client would get two responses.
+func (f *readForwarder) forward(name streamName, get seam.DirectGet, node server.RaftNode, leader string,
+	deadline time.Time) readVerdict {
+	id, arrived := strconv.FormatUint(f.lastID.Add(1), 10), make(chan readVerdict, 1)
+	f.verdicts.Store(id, arrived)
+	defer f.verdicts.Delete(id)
+	seam.PublishSystem(f.srv, readsSubject+leader, fmt.Appendf(nil, "%s %s %s %s %s %s %s %s", verbGet, id, f.self,
+		name.Account, name.Stream, get.Subject, get.Reply, get.Body))
+	poll := time.NewTicker(leaderPollInterval)
+	defer poll.Stop()
+	for {
+		select {
+		case verdict := <-arrived:
+			return verdict
+		case <-poll.C:
+			current := node.GroupLeader()
+			replaced := current != "" && current != leader
+			if replaced || node.State() == server.Closed || time.Now().After(deadline) {
+				// A leader that has just handed over may have answered, so let its verdict arrive.
+				select {
+				case verdict := <-arrived:
+					return verdict
+				case <-time.After(leaderPollInterval):
+					return readVerdict{}
+				}
+			}
+		}
+	}
+}
+
+// receive handles a message from another node. It runs in a route's read loop, and so must not block.
+func (f *readForwarder) receive(message []byte) {
+	verb, rest, _ := bytes.Cut(message, []byte(" "))
+	switch string(verb) {
+	case verbGet:
+		go f.answerForwarded(string(rest))
+	case verbAnswered, verbDeclined, verbDelegated:
+		id, index, _ := strings.Cut(string(rest), " ")
+		commit, err := strconv.ParseUint(index, 10, 64)
+		if err != nil && string(verb) == verbDelegated {
+			return
+		}
+		if arrived, waiting := f.verdicts.LoadAndDelete(id); waiting {
+			arrived.(chan readVerdict) <- readVerdict{verb: string(verb), commit: commit}
+		}
+	}
+}
+
+// answerForwarded answers another node's request if this node leads the stream, and sends that node the verdict.
+func (f *readForwarder) answerForwarded(request string) {
+	const fieldCount = 7
+	fields := strings.SplitN(request, " ", fieldCount)
+	if len(fields) != fieldCount {
+		return
+	}
+	id, sender := fields[0], fields[1]
+	name := streamName{Account: fields[2], Stream: fields[3]}
+	get := seam.DirectGet{Subject: fields[4], Reply: fields[5], Body: []byte(fields[6])}
+	verdict := verbDeclined + " " + id
+	if replica, ok := seam.FindStream(f.srv, name.Account, name.Stream); ok {
+		switch node := replica.Node(); {
+		case !leadsStream(replica, node):
+		case replica.AnswerDirectGet(get):
+			verdict = verbAnswered + " " + id
+		case node != nil && !replica.Closed():
+			_, commit, _ := node.Progress()
+			verdict = fmt.Sprintf("%s %s %d", verbDelegated, id, commit)
+		}
+	}
+	seam.PublishSystem(f.srv, readsSubject+sender, []byte(verdict))
+}
+
+// awaitIdle waits until this node holds no request, but at most for drainWait.
+func (f *readForwarder) awaitIdle() {
+	for deadline := time.Now().Add(drainWait); f.heldBytes.Load() > 0 && time.Now().Before(deadline); {
+		time.Sleep(leaderPollInterval)
+	}
+}
