@@ -234,7 +234,7 @@ func (f *readForwarder) answerForwarded(request string) {
 	verdict := verbDeclined + " " + id
 	if replica, ok := seam.FindStream(f.srv, name.Account, name.Stream); ok {
 		switch node := replica.Node(); {
-		case !leadsStream(replica, node):
+		case !leadsStream(replica, node), !f.knowsInbox(name.Account, get.Reply):
 		case replica.AnswerDirectGet(get):
 			verdict = verbAnswered + " " + id
 		case node != nil && !replica.Closed():
@@ -243,6 +243,14 @@ func (f *readForwarder) answerForwarded(request string) {
 		}
 	}
 	seam.PublishSystem(f.srv, readsSubject+sender, []byte(verdict))
+}
+
+// knowsInbox reports whether this node can deliver a response to the reply subject. A forwarded request travels on
+// another route than the client's subscription to its inbox, and can overtake it. A response would then be dropped, so
+// the leader declines and the follower retries.
+func (f *readForwarder) knowsInbox(accountName, reply string) bool {
+	account, err := f.srv.LookupAccount(accountName)
+	return err == nil && account.SubscriptionInterest(reply)
 }
 
 // awaitIdle waits until this node holds no request, but at most for drainWait.

@@ -114,6 +114,7 @@ func TestDirectGets(t *testing.T) {
 				c.Error("the follower answered no read")
 			}
 		},
+		"overtaken": readWaitsForItsInbox,
 		"mirrored":  mirrorAnswersOnlyByChoice,
 		"stepdown":  readsSurviveElections,
 		"delegated": followerAnswersForALeaderOnHold,
@@ -144,6 +145,21 @@ func mirrorAnswersOnlyByChoice(c *cluster, name string) {
 	}
 	c.check(c.api("STREAM.UPDATE."+mirror, config(`,"metadata":{"unibus.mirror_reads":"true"}`)))
 	c.until("the mirror answers", mirrorAnswers)
+}
+
+// A forwarded request can reach the leader before the subscription to its inbox does.
+func readWaitsForItsInbox(c *cluster, name string) {
+	c.create(name, allowDirect)
+	conn, inbox := c.lagFollower(name), nats.NewInbox()
+	for range sampleReads {
+		c.check(conn.PublishRequest("$JS.API.DIRECT.GET."+name, inbox, []byte(`{"seq":2}`)))
+	}
+	c.check(conn.Flush())
+	time.Sleep(100 * time.Millisecond) // the requests reach the leader
+	responses, err := conn.SubscribeSync(inbox)
+	c.check(err)
+	_, err = responses.NextMsg(lostAfter)
+	c.check(err)
 }
 
 func readsSurviveElections(c *cluster, name string) {
