@@ -37,6 +37,15 @@ func consumersOf(s *stream) []*consumer {
 
 func consumerNode(c *consumer) server.RaftNode { return consumerRaft.readLocked(consumerLock, c) }
 
+func consumerWriteErr(c *consumer) error      { return consumerFailure.readLocked(consumerLock, c) }
+func consumerMonitorRunning(c *consumer) bool { return consumerInMonitor.readLocked(consumerLock, c) }
+
+func lookupConsumer(s *stream, name string) *consumer {
+	streamConsumersLock.of(s).RLock()
+	defer streamConsumersLock.of(s).RUnlock()
+	return (*streamConsumerNames.of(s))[name]
+}
+
 // All calls f for each running consumer, with that consumer's lock held.
 func (l ConsumerSet) All(f func(Ledger)) {
 	for _, consumer := range consumersOf(l.stream) {

@@ -145,13 +145,15 @@ var (
 
 // JetStream, and the meta group's assignments of streams (sa) and consumers (ca).
 var (
-	jsLock         = find[jetStream, sync.RWMutex]("mu")
-	jsCluster      = find[jetStream, *jetStreamCluster]("cluster")
-	jsHandlers     = find[jetStream, *server.Sublist]("apiSubs")
-	jsStoreUsed    = find[jetStream, int64]("storeUsed")
-	jsMemoryUsed   = find[jetStream, int64]("memUsed")
-	clusterTerm    = find[jetStreamCluster, uint64]("term")
-	clusterStreams = find[jetStreamCluster, map[string]map[string]*streamAssignment]("streams")
+	jsLock          = find[jetStream, sync.RWMutex]("mu")
+	jsCluster       = find[jetStream, *jetStreamCluster]("cluster")
+	jsRecovering    = find[jetStream, bool]("metaRecovering")
+	jsHandlers      = find[jetStream, *server.Sublist]("apiSubs")
+	jsStoreUsed     = find[jetStream, int64]("storeUsed")
+	jsMemoryUsed    = find[jetStream, int64]("memUsed")
+	clusterTerm     = find[jetStreamCluster, uint64]("term")
+	clusterWriteErr = find[jetStreamCluster, error]("werr")
+	clusterStreams  = find[jetStreamCluster, map[string]map[string]*streamAssignment]("streams")
 
 	saConfig    = find[streamAssignment, *server.StreamConfig]("Config")
 	saCreated   = find[streamAssignment, time.Time]("Created")
@@ -234,6 +236,7 @@ var (
 	streamStore          = find[stream, server.StreamStore]("store")
 	streamLastSeq        = find[stream, uint64]("lseq")
 	streamClosed         = find[stream, atomic.Bool]("closed")
+	streamFailure        = find[stream, error]("werr")
 	streamCatchingUp     = find[stream, atomic.Bool]("catchup")
 	streamInterestCheck  = find[stream, atomic.Bool]("cisrun") // an interest check is running
 	streamMonitorRunning = find[stream, bool]("inMonitor")
@@ -243,6 +246,7 @@ var (
 	streamConfig         = find[stream, server.StreamConfig]("cfg")
 	streamConsumersLock  = find[stream, sync.RWMutex]("clsMu")
 	streamConsumers      = find[stream, []*consumer]("cList")
+	streamConsumerNames  = find[stream, map[string]*consumer]("consumers")
 	streamByFilter       = find[stream, *gsl.GenericSublist[*consumer]]("csl")
 	streamProposalLock   = find[stream, sync.Mutex]("clMu")
 	streamInflight       = find[stream, map[string]*inflightSubjectRunningTotal]("inflight")
@@ -250,6 +254,7 @@ var (
 	streamTerm           = find[stream, uint64]("term")
 	streamFailedSeqs     = find[stream, uint64]("clfs") // proposed publishes that got no sequence
 	streamIDLock         = find[stream, sync.Mutex]("ddMu")
+	streamIDIndex        = find[stream, map[string]*ddentry]("ddmap")
 	streamIDs            = find[stream, []*ddentry]("ddarr") // the duplicate window's message IDs
 	streamNextID         = find[stream, int]("ddindex")
 	streamIDTimer        = find[stream, *time.Timer]("ddtmr")
@@ -304,6 +309,8 @@ var (
 	consumerLocal         = find[consumer, bool]("local")
 	consumerDirect        = find[consumer, bool]("direct")
 	consumerClosed        = find[consumer, bool]("closed")
+	consumerFailure       = find[consumer, error]("werr")
+	consumerInMonitor     = find[consumer, bool]("inMonitor")
 	consumerLeader        = find[consumer, atomic.Bool]("leader")
 	consumerTerm          = find[consumer, uint64]("term")
 	consumerNextSeq       = find[consumer, uint64]("sseq")

@@ -52,9 +52,6 @@ func requiresNewerAPI(header []byte) bool
 //go:linkname getMessageTTL github.com/nats-io/nats-server/v2/server.getMessageTTL
 func getMessageTTL(header []byte) (int64, error)
 
-//go:linkname isControlHeader github.com/nats-io/nats-server/v2/server.isControlHdr
-func isControlHeader(header []byte) bool
-
 //go:linkname jsRequestHandler github.com/nats-io/nats-server/v2/server.jsRequestHandler
 func jsRequestHandler(handle msgHandler) msgHandler
 
@@ -99,14 +96,8 @@ func checkStateForInterest(consumer *consumer, state *server.StreamState) error
 //go:linkname deleteWithoutAdvisory github.com/nats-io/nats-server/v2/server.(*consumer).deleteWithoutAdvisory
 func deleteWithoutAdvisory(consumer *consumer) error
 
-//go:linkname consumerWriteErr github.com/nats-io/nats-server/v2/server.(*consumer).getWriteErr
-func consumerWriteErr(consumer *consumer) error
-
 //go:linkname consumerIsMigrating github.com/nats-io/nats-server/v2/server.(*consumer).isMigrating
 func consumerIsMigrating(consumer *consumer) bool
-
-//go:linkname consumerMonitorRunning github.com/nats-io/nats-server/v2/server.(*consumer).isMonitorRunning
-func consumerMonitorRunning(consumer *consumer) bool
 
 //go:linkname moveAckFloor github.com/nats-io/nats-server/v2/server.(*consumer).moveAckFloor
 func moveAckFloor(consumer *consumer, consumerSeq, streamSeq uint64)
@@ -173,12 +164,6 @@ func proposedConsumer(js *jetStream, account, stream, consumer string) *consumer
 
 //go:linkname proposedConsumers github.com/nats-io/nats-server/v2/server.(*jetStream).consumerAssignmentsOrInflightSeq
 func proposedConsumers(js *jetStream, account, stream string) iter.Seq[*consumerAssignment]
-
-//go:linkname metaWriteErr github.com/nats-io/nats-server/v2/server.(*jetStream).getMetaWriteErr
-func metaWriteErr(js *jetStream) error
-
-//go:linkname metaRecovering github.com/nats-io/nats-server/v2/server.(*jetStream).isMetaRecovering
-func metaRecovering(js *jetStream) bool
 
 //go:linkname applyConsumerAssignment github.com/nats-io/nats-server/v2/server.(*jetStream).processConsumerAssignment
 func applyConsumerAssignment(js *jetStream, ca *consumerAssignment)
@@ -322,14 +307,8 @@ func ackInStream(stream *stream, consumer *consumer, seq uint64) bool
 //go:linkname tuneBlockSize github.com/nats-io/nats-server/v2/server.(*stream).autoTuneFileStorageBlockSize
 func tuneBlockSize(stream *stream, config *server.FileStoreConfig)
 
-//go:linkname checkMsgID github.com/nats-io/nats-server/v2/server.(*stream).checkMsgId
-func checkMsgID(stream *stream, id string) *ddentry
-
 //go:linkname sourceHash github.com/nats-io/nats-server/v2/server.(*stream).createSourcingConsumerHash
 func sourceHash(stream *stream, source *server.StreamSource, all []*server.StreamSource) string
-
-//go:linkname streamWriteErr github.com/nats-io/nats-server/v2/server.(*stream).getWriteErr
-func streamWriteErr(stream *stream) error
 
 //go:linkname streamIsClustered github.com/nats-io/nats-server/v2/server.(*stream).IsClustered
 func streamIsClustered(stream *stream) bool
@@ -339,9 +318,6 @@ func streamIsLeader(stream *stream) bool
 
 //go:linkname streamIsMigrating github.com/nats-io/nats-server/v2/server.(*stream).isMigrating
 func streamIsMigrating(stream *stream) bool
-
-//go:linkname lookupConsumer github.com/nats-io/nats-server/v2/server.(*stream).lookupConsumer
-func lookupConsumer(stream *stream, name string) *consumer
 
 //go:linkname noInterest github.com/nats-io/nats-server/v2/server.(*stream).noInterest
 func noInterest(stream *stream, seq uint64, except *consumer) bool

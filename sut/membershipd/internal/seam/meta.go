@@ -171,3 +171,14 @@ func NodesOf(srv *server.Server, account, stream string) (nodes []server.RaftNod
 	}
 	return nodes
 }
+
+func metaRecovering(js *jetStream) bool { return jsRecovering.readLocked(jsLock, js) }
+
+func metaWriteErr(js *jetStream) error {
+	jsLock.of(js).RLock()
+	defer jsLock.of(js).RUnlock()
+	if cluster := *jsCluster.of(js); cluster != nil {
+		return *clusterWriteErr.of(cluster)
+	}
+	return nil
+}

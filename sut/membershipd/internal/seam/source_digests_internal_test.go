@@ -23,7 +23,9 @@ const getters = `(*Server).getJetStream (*Server).lookupRaftNode (*jetStream).st
 	(*jetStream).consumerAssignment (*consumer).config (*consumer).consumerAssignment (*consumer).raftNode
 	(*stream).Store (*stream).clearMonitorRunning (*stream).config (*stream).flushAllPending (*stream).getCLFS
 	(*stream).getConsumers (*stream).isCatchingUp (*stream).isMonitorRunning (*stream).raftNode (*stream).setCLFS
-	(*stream).stateSnapshot (*stream).stateWithDetail (*stream).streamAssignment`
+	(*stream).stateSnapshot (*stream).stateWithDetail (*stream).streamAssignment
+	(*consumer).getWriteErr (*consumer).isMonitorRunning (*jetStream).getMetaWriteErr (*jetStream).isMetaRecovering
+	(*stream).checkMsgId (*stream).getWriteErr (*stream).lookupConsumer isControlHdr`
 
 // foreseen are the steps of a write that a GroupCommit, an Intake or an Ack must know beforehand, or takes itself.
 const foreseen = `(*stream).internalLoop (*stream).processJetStreamMsgWithBatch (*consumer).processAck

@@ -68,6 +68,7 @@ func (m Machine) State() []byte {
 
 func storeOf(s *stream) server.StreamStore   { return streamStore.readLocked(streamLock, s) }
 func streamNode(s *stream) server.RaftNode   { return streamRaft.readLocked(streamLock, s) }
+func streamWriteErr(s *stream) error         { return streamFailure.readLocked(streamLock, s) }
 func configOf(s *stream) server.StreamConfig { return streamConfig.readLocked(streamConfigLock, s) }
 
 // streamState returns the state of the stream's store. It does not need the stream's lock, because a stream's store is

@@ -116,3 +116,11 @@ func (m Machine) AddMsgIDs(ids []MsgID) {
 	// storeMsgID appends, but a purge stops at the first entry that is young enough, so restore the order of time.
 	slices.SortStableFunc((*t.window)[*t.next:], func(a, b *ddentry) int { return cmp.Compare(a.Time, b.Time) })
 }
+
+// checkMsgID returns the duplicate window's entry for an ID, or nil. The caller must hold streamIDLock.
+func checkMsgID(s *stream, id string) *ddentry {
+	if id == "" {
+		return nil
+	}
+	return (*streamIDIndex.of(s))[id]
+}

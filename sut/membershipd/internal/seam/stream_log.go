@@ -1,6 +1,7 @@
 package seam
 
 import (
+	"bytes"
 	"encoding/binary"
 	"encoding/json"
 	"errors"
@@ -85,7 +86,7 @@ func DecodeCommand(b []byte) (c Command, err error) {
 // stored.
 func decodePublish(b []byte) (p *Publish, err error) {
 	_, reply, header, body, after, ts, _, err := decodeStreamMsg(b)
-	isFlowControl := len(body) == 0 && reply != "" && isControlHeader(header)
+	isFlowControl := len(body) == 0 && reply != "" && bytes.HasPrefix(header, []byte("NATS/1.0 100 "))
 	if !isFlowControl {
 		p = &Publish{After: after, Time: ts, Header: header}
 	}
