@@ -38,7 +38,8 @@ func (r RoleRecord) mayManage(object string) bool {
 	if stream, _, _ := strings.Cut(name, "/"); verb == "pause" {
 		return r.Streams[stream] == "manage" || slices.Contains(r.Consumers, name)
 	}
-	return verb == "purge" && r.streamAccess(name) == "manage"
+	erasesStore := !r.NoErase && strings.HasPrefix(name, "OBJ_") && r.streamAccess(name) == "write"
+	return verb == "purge" && (r.streamAccess(name) == "manage" || erasesStore)
 }
 
 // publishFilters returns the subject filters to which the role may publish.

@@ -71,6 +71,10 @@ type RoleRecord struct {
 	Services     []string          `json:"services,omitempty"`
 	Discover     bool              `json:"discover,omitempty"`
 	ListStreams  bool              `json:"list_streams,omitempty"`
+
+	// NoErase means that write access does not allow erasing a whole bucket or object store. Only the histories of 0.8.0
+	// and earlier lack it, and their verdicts must still follow from the rules of their time.
+	NoErase bool `json:"no_erase,omitempty"`
 }
 
 // RoomRecord is a room, in a change's Value. A deleted one has no subjects.
@@ -148,7 +152,7 @@ func mayRole(name string, role RoleRecord, a attempt, wrong string) (gives, deni
 		return admin || a.object == a.user, false
 	case ActManage:
 		return admin || role.mayManage(a.object), false
-	case ActDivert, ActWrite, ActGrant, ActRollup:
+	case ActDivert, ActWrite, ActGrant:
 		return admin, false
 	case ActBounce:
 		return admin || wrong == WrongAnyReply, false
@@ -164,6 +168,8 @@ func mayRole(name string, role RoleRecord, a attempt, wrong string) (gives, deni
 		return admin || role.Buckets[bucketOf(a.object)] != "", false
 	case ActKVPut:
 		return admin || grantsLevel(role.Buckets[bucketOf(a.object)], "write"), false
+	case ActRollup:
+		return admin || !role.NoErase && grantsLevel(role.Buckets[bucketOf(a.object)], "write"), false
 	}
 	allow, listens := role.publishFilters(), a.action == ActSubscribe
 	if listens {

@@ -58,8 +58,9 @@ func (w *world) access() {
 	put := func(kind history.Kind, target, key, value string) {
 		w.change(&at, history.Op{Kind: kind, Target: target, Key: key, Value: value}, 1, "n1,n2,n3")
 	}
-	put(history.Put, check.TargetRoles, "loud", check.Encode(check.RoleRecord{Publish: []string{"a.>"},
-		Deny: []string{"a.not.>"}, Buckets: map[string]string{"K": "write"},
+	put(history.Put, check.TargetRoles, "loud", check.Encode(check.RoleRecord{NoErase: true,
+		Publish: []string{"a.>"},
+		Deny:    []string{"a.not.>"}, Buckets: map[string]string{"K": "write"},
 		Streams: map[string]string{"S": "read"}, Control: "read"}))
 	put(history.Put, check.TargetRoles, "quiet", check.Encode(check.RoleRecord{Subscribe: []string{"a.>"},
 		Buckets: map[string]string{"K": "read"}, Streams: map[string]string{"S": "consume"}}))

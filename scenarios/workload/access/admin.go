@@ -151,6 +151,7 @@ func (a *admin) put(ctx context.Context, change history.Op, method string, req a
 }
 
 func (a *admin) role(ctx context.Context, name string, r check.RoleRecord) error {
+	r.NoErase = true
 	op := history.Op{Kind: history.Put, Target: check.TargetRoles, Key: name, Value: check.Encode(r)}
 	return a.put(ctx, op, "roles.put", roleRequest(name, r))
 }
