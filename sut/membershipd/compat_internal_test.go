@@ -17,6 +17,7 @@ func unstarted(t *testing.T, change func(*Config)) (*testNode, *bytes.Buffer, er
 	c := DefaultConfig()
 	c.Name, c.DataDir, c.ClusterPassFile = "n1", t.TempDir(), "/nowhere/pass"
 	c.Routes, c.Log = []string{"n1:6222", "n2:6222", "n3:6222"}, slog.New(slog.NewTextHandler(&log, nil))
+	c.TestCluster = true
 	change(&c)
 	d, err := newTestNode(c)
 	return d, &log, err

@@ -94,7 +94,7 @@ func TestDirectGets(t *testing.T) {
 			c.create(name, allowDirect)
 			c.check(c.edit(name, ""))
 			c.until("nobody answers", func() bool {
-				_, err := c.js.Conn().Request("$JS.API.DIRECT.GET."+name, []byte(`{"seq":1}`), time.Second)
+				_, err := c.js.Conn().Request("$JS.API.DIRECT.GET."+name, []byte(`{"seq":1}`), lostAfter)
 				return errors.Is(err, nats.ErrNoResponders)
 			})
 			c.check(c.edit(name, allowDirect))
@@ -154,7 +154,7 @@ func readWaitsForItsInbox(c *cluster, name string) {
 	for range sampleReads {
 		c.check(conn.PublishRequest("$JS.API.DIRECT.GET."+name, inbox, []byte(`{"seq":2}`)))
 	}
-	c.check(conn.Flush())
+	c.check(servertest.Flush(conn))
 	time.Sleep(100 * time.Millisecond) // the requests reach the leader
 	responses, err := conn.SubscribeSync(inbox)
 	c.check(err)
@@ -180,7 +180,8 @@ func readsSurviveElections(c *cluster, name string) {
 				select {
 				case <-done:
 					return
-				case <-time.After(time.Millisecond):
+				default:
+					time.Sleep(time.Millisecond) // leaves CPU time to the servers
 				}
 			}
 		})
