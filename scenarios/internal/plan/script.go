@@ -22,6 +22,7 @@ import (
 	"github.com/unibus/unibus/scenarios/internal/plan/replicas"
 	"github.com/unibus/unibus/scenarios/internal/plan/script"
 	"github.com/unibus/unibus/sut/await"
+	"github.com/unibus/unibus/sut/cluster"
 )
 
 // This file runs a script on a cluster. It takes the steps in order, heals any fault that is still active, waits for
@@ -48,6 +49,9 @@ func ScriptScenario(s engine.Scenario, sc *script.Script, first ...engine.Step) 
 	s.Steps = func(*engine.Plan) []engine.Step {
 		run := engine.Do("play the script", func(ctx context.Context, r *engine.Run) error {
 			sr := &scriptRun{Script: sc.LabelledByLine(), r: r, activeFaults: map[string]faults.Fault{}}
+			if err := settlePlainRoutes(ctx, r); err != nil {
+				return err
+			}
 			return sr.run(ctx)
 		})
 		return slices.Concat([]engine.Step{engine.StartAll(), engine.Supervise(), engine.Converge("first start")}, first,
@@ -68,6 +72,16 @@ func ScriptScenario(s engine.Scenario, sc *script.Script, first ...engine.Step) 
 		return slices.Concat(append(cs, engine.Converged(r)), modelClaims(r, *sc), replicas.Files{Generated: true}.Claims(r))
 	}
 	return s
+}
+
+// settlePlainRoutes waits until a new cluster of nats-server has closed its duplicate routes. Such a cluster reports
+// itself healthy before then, and may lose a response. A script sends each request only once, so its first step would
+// be missed. The explorer must not wait, because its replays depend on the timing.
+func settlePlainRoutes(ctx context.Context, r *engine.Run) error {
+	if r.Build.Kind == cluster.Membershipd || len(cluster.IDs(r.Cluster)) == 1 || runsInExplorer(r) {
+		return nil
+	}
+	return r.Play(ctx, engine.SettleRoutes())
 }
 
 // runsInExplorer reports whether the explorer, the search for failures in simulated runs, is replaying the script. It
