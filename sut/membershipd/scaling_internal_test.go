@@ -6,6 +6,7 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"path/filepath"
 	"slices"
 	"strings"
 	"sync"
@@ -369,10 +370,17 @@ func (s *scaledStream) lead(node int, consumer string) {
 
 // damage takes a block from n3, which must be stopped.
 func (s *scaledStream) damage() {
+	// A replica that has caught up from a snapshot does not begin with block 1.
+	dir := filepath.Join(s.c.confs[badNode].DataDir, "jetstream/BUS/streams", s.name)
+	blocks, err := store.Stream{Dir: dir}.BlockNumbers()
+	s.must(err)
+	if len(blocks) < 2 {
+		s.Fatalf("n3 has only the blocks %v of %s", blocks, s.name)
+	}
 	if s.losesHead {
-		s.loseBlock(1, badNode)
+		s.loseBlock(int(blocks[0]), badNode)
 	} else {
-		s.loseBlock(2, badNode)
+		s.loseBlock(int(blocks[1]), badNode)
 	}
 }
 
