@@ -276,6 +276,7 @@ func (n *node) startServerGuards(ctx context.Context, tasks *supervisor.Group, r
 }
 
 func (n *node) guardConsumers(context.Context) error {
+	//nolint:contextcheck // each check of a request has a time limit of its own
 	return n.access.identities(n.secrets).GuardConsumers(n.server.NATS)
 }
 

@@ -102,12 +102,8 @@ func (f *readForwarder) divert(name streamName, replica seam.Machine, get seam.D
 	go func() {
 		defer f.heldBytes.Add(-size)
 		deadline := time.Now().Add(leaderWait)
-		for !f.tryToAnswer(name, replica, get, deadline) && !replica.Closed() {
-			if time.Now().After(deadline) {
-				replica.RefuseDirectGet(get)
-				return
-			}
-			time.Sleep(leaderPollInterval)
+		if !pollUntil(deadline, func() bool { return f.tryToAnswer(name, replica, get, deadline) || replica.Closed() }) {
+			replica.RefuseDirectGet(get)
 		}
 	}()
 }
@@ -152,13 +148,21 @@ func leadsStream(replica seam.Machine, node server.RaftNode) bool {
 
 // awaitApplied waits until a Raft node has applied its log up to index. It returns false at the deadline.
 func awaitApplied(node server.RaftNode, index uint64, deadline time.Time) bool {
-	for time.Now().Before(deadline) {
-		if _, _, applied := node.Progress(); applied >= index {
-			return true
+	return pollUntil(deadline, func() bool {
+		_, _, applied := node.Progress()
+		return applied >= index
+	})
+}
+
+// pollUntil calls done every leaderPollInterval until it returns true. It returns false once the deadline has passed.
+func pollUntil(deadline time.Time, done func() bool) bool {
+	for !done() {
+		if time.Now().After(deadline) {
+			return false
 		}
-		time.Sleep(leaderPollInterval)
+		<-time.After(leaderPollInterval)
 	}
-	return false
+	return true
 }
 
 // runsEarlierRelease tells why a node is not subscribed to readsSubject: true if its release does not forward direct
@@ -255,7 +259,5 @@ func (f *readForwarder) knowsInbox(accountName, reply string) bool {
 
 // awaitIdle waits until this node holds no request, but at most for drainWait.
 func (f *readForwarder) awaitIdle() {
-	for deadline := time.Now().Add(drainWait); f.heldBytes.Load() > 0 && time.Now().Before(deadline); {
-		time.Sleep(leaderPollInterval)
-	}
+	pollUntil(time.Now().Add(drainWait), func() bool { return f.heldBytes.Load() == 0 })
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 	"github.com/nats-io/nats.go"
 
+	"github.com/unibus/unibus/sut/await"
 	"github.com/unibus/unibus/sut/membershipd/internal/seam"
 	"github.com/unibus/unibus/sut/membershipd/internal/servertest"
 )
@@ -155,7 +156,8 @@ func readWaitsForItsInbox(c *cluster, name string) {
 		c.check(conn.PublishRequest("$JS.API.DIRECT.GET."+name, inbox, []byte(`{"seq":2}`)))
 	}
 	c.check(servertest.Flush(conn))
-	time.Sleep(100 * time.Millisecond) // the requests reach the leader
+	const reachLeader = 100 * time.Millisecond
+	await.Sleep(c.Context(), reachLeader)
 	responses, err := conn.SubscribeSync(inbox)
 	c.check(err)
 	_, err = responses.NextMsg(lostAfter)
@@ -181,7 +183,7 @@ func readsSurviveElections(c *cluster, name string) {
 				case <-done:
 					return
 				default:
-					time.Sleep(time.Millisecond) // leaves CPU time to the servers
+					await.Sleep(c.Context(), time.Millisecond) // leaves CPU time to the servers
 				}
 			}
 		})
