@@ -59,6 +59,7 @@ func (s *storage) start(ctx context.Context, tasks *supervisor.Group, r *running
 		return fmt.Errorf("subscribe to clock requests: %w", err)
 	}
 	tasks.GoOrFail("clock", func(ctx context.Context) error { return s.clocks.Watch(ctx, nc) })
+	tasks.Go("expiry by a doubtful clock", func(ctx context.Context) { s.clocks.HoldExpiry(ctx, srv) })
 	// A consumer leader whose clock was ahead leaves delivery times in the future, which would delay redeliveries.
 	tasks.GoOrFail("times of deliveries", func(ctx context.Context) error { return s.clocks.CorrectDeliveries(ctx, srv) })
 	context.AfterFunc(ctx, func() { _ = errors.Join(repairSub.Unsubscribe(), clockSub.Unsubscribe()) })

@@ -98,7 +98,9 @@ func (c *Monitor) WaitUntilRight(ctx context.Context, last time.Time, connect st
 	defer t.Stop()
 	silent, unclear, held := 0, 0, ""
 	for {
+		compared := c.doubt.begin()
 		offsets := c.askOthers(ctx, nc)
+		compared(offsets)
 		same, why := judge(offsets)
 		switch {
 		case same:

@@ -9,7 +9,6 @@ import (
 	"log/slog"
 	"os"
 	"path/filepath"
-	"slices"
 	"sync"
 	"time"
 
@@ -55,6 +54,9 @@ type Monitor struct {
 	unconfirmed *unconfirmed
 	horizon     *unconfirmed // the same for the clocks of all nodes; it ends only when its time has come
 
+	doubt   doubt
+	doubted tick.Signal // wakes HoldExpiry
+
 	mu    sync.Mutex
 	at    time.Time
 	heard []offset
@@ -74,7 +76,7 @@ type Config struct {
 func New(c Config, log *slog.Logger) *Monitor {
 	return &Monitor{name: c.Name, dir: c.DataDir, size: c.ClusterSize, leave: c.OnClock != Ignore, log: log, now: c.Now,
 		fatal: c.Fatal, unconfirmed: loadUnconfirmed(filepath.Join(c.DataDir, unconfirmedFile), log),
-		horizon: loadUnconfirmed(filepath.Join(c.DataDir, horizonFile), log)}
+		horizon: loadUnconfirmed(filepath.Join(c.DataDir, horizonFile), log), doubted: tick.NewSignal()}
 }
 
 // leaves reports whether a wrong clock keeps this node out of the cluster.
@@ -121,6 +123,8 @@ func (c *Monitor) metronome(ctx context.Context, due chan<- struct{}) {
 			continue
 		}
 		if is > was+Tolerance {
+			c.doubt.jumped()
+			c.doubted.Send()
 			c.unconfirmed.add(c.now())
 			c.horizon.add(c.now())
 		}
@@ -141,12 +145,14 @@ func (c *Monitor) follow(ctx context.Context, due <-chan struct{}) error {
 	wrong, ahead := false, false
 	var again <-chan time.Time // set while an outvoted node is about to ask again
 	for {
-		asked := c.now()
+		asked, compared := c.now(), c.doubt.begin()
 		offsets := c.compare()
+		compared(offsets)
+		c.doubted.Send()
 		same, why := judge(offsets)
 		c.unconfirmed.compared(asked, same)
 		back := c.unconfirmed.after(c.now())
-		if !ahead && (back || !same && slices.ContainsFunc(offsets, func(o offset) bool { return o.by > Tolerance })) {
+		if !ahead && (back || !same && aheadOfAny(offsets)) {
 			ahead = true
 			if c.leaves(ctx) {
 				c.note("it was ahead of the others")

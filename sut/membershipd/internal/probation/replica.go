@@ -235,9 +235,9 @@ func (mgr *Manager) mayServe(r *replica, group string, stalled time.Duration) bo
 		return true
 	case result == Differs:
 		// The replica may wait a long time for the operator. Let it expire messages, or it could fill the disk.
-		if !r.expiryResumed {
+		if r.suspended.Load() && !r.expiryResumed {
 			r.expiryResumed = true
-			r.local.Store().Ready() // lets the store expire messages
+			r.expiry.Resume()
 		}
 		return false
 	case result == Unanswered && stalled > unansweredTimeout, stalled > compareTimeout:

@@ -32,6 +32,7 @@ type node struct {
 	srv     *server.Server
 	replica seam.Machine
 	store   server.StreamStore
+	expiry  *seam.Expiry
 	keeper  *replay.Tracker // nil for plain nats-server
 }
 
@@ -62,7 +63,7 @@ func startNode(t *testing.T, dir string, settings nodeSettings) *node {
 			must(t, n.keeper.PrepareReplay(t.Context(), "$G", "S"))
 		}
 	}
-	n.store = n.replica.Store()
+	n.store, n.expiry = n.replica.Store(), n.replica.Expiry()
 	if !settings.daemon { // plain nats-server would loop for ever on some seeds: see the workaround subject-spin
 		seam.AppenderOf(n.store).KeepSubjectsCurrent(n.store, func() {})
 	}
@@ -126,9 +127,8 @@ func (n *node) configure(verb string, cfg server.StreamConfig) {
 
 // expire removes all messages that have a TTL, and then holds expiry again.
 func (n *node) expire() {
-	expiry := n.replica.Expiry()
-	expiry.Resume()
-	expiry.Suspend()
+	n.expiry.Resume()
+	n.expiry.Suspend()
 }
 
 // sync does what the store's timer does every two minutes: it compacts the blocks, and syncs them.

@@ -1,6 +1,7 @@
 package seam
 
 import (
+	"slices"
 	"sync"
 	"time"
 
@@ -87,13 +88,35 @@ type Expiry struct {
 // Expiry returns the Expiry of the stream's file or memory store.
 func (m Machine) Expiry() *Expiry { return &Expiry{storeFields: fieldsOf(m.Store()), store: m.Store()} }
 
-// Suspend suspends expiry, the way the server does during a restore.
+// suspensions lists who keeps a store's expiry suspended. The server has one flag for that, but the daemon has several
+// reasons, and the end of one must not end another.
+var suspensions = struct {
+	sync.Mutex
+
+	byStore map[server.StreamStore][]*Expiry
+}{byStore: map[server.StreamStore][]*Expiry{}}
+
+// setSuspending records whether e suspends its store's expiry, and reports whether any Expiry does.
+func (e *Expiry) setSuspending(suspending bool) bool {
+	suspensions.Lock()
+	defer suspensions.Unlock()
+	all := slices.DeleteFunc(suspensions.byStore[e.store], func(other *Expiry) bool { return other == e })
+	if suspending {
+		all = append(all, e)
+	}
+	if suspensions.byStore[e.store] = all; len(all) == 0 {
+		delete(suspensions.byStore, e.store)
+	}
+	return len(all) > 0
+}
+
+// Suspend suspends expiry, the way the server does during a restore. It may be called repeatedly.
 func (e *Expiry) Suspend() {
 	// A GroupCommit (store_group_commit.go) uses the same flag and would clear it when it ends.
 	defer blockGroupCommits(e.store)()
 	e.lock.Lock()
 	defer e.lock.Unlock()
-	*e.expirySuspended = true
+	*e.expirySuspended = e.setSuspending(true)
 }
 
 // Held reports whether expiry is suspended.
@@ -103,10 +126,14 @@ func (e *Expiry) Held() bool {
 	return *e.expirySuspended
 }
 
-// Resume undoes Suspend. A file store removes its expired messages before Resume returns.
+// Resume undoes Suspend. Unless another Expiry of the store still suspends it, a file store removes its expired
+// messages before Resume returns.
 func (e *Expiry) Resume() {
 	done := blockGroupCommits(e.store)
-	e.store.Ready() // clears the server's recovering flag
+	e.store.Ready() // clears the server's recovering flag, and sets the expiry timer
+	e.lock.Lock()
+	*e.expirySuspended = e.setSuspending(false)
+	e.lock.Unlock()
 	done()
 	if e.store.Type() == server.FileStorage {
 		expireFileMsgs(pointerIn[fileStore](e.store))
