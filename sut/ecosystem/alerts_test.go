@@ -78,7 +78,7 @@ func TestRulesAreComplete(t *testing.T) {
 			t.Errorf("%q is no good name for an alert, or is there twice", r.Alert)
 		}
 		seen[r.Alert] = true
-		if _, err := parser.ParseExpr(r.Expr); err != nil {
+		if _, err := parser.NewParser(parser.Options{}).ParseExpr(r.Expr); err != nil {
 			t.Errorf("%s: %v", r.Alert, err)
 		}
 		if r.For != "" {
@@ -124,7 +124,7 @@ func known(vectors ...model.Vector) map[string]map[string]bool {
 // for ever.
 func checkNames(t *testing.T, what, expr string, exposed map[string]map[string]bool) {
 	t.Helper()
-	e, err := parser.ParseExpr(expr)
+	e, err := parser.NewParser(parser.Options{}).ParseExpr(expr)
 	if err != nil {
 		t.Errorf("%s: %v", what, err)
 		return

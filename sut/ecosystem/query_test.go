@@ -152,6 +152,7 @@ type sample struct {
 }
 
 func (s sample) T() int64                      { return s.t }
+func (sample) ST() int64                       { return 0 } // the start time is unknown
 func (s sample) F() float64                    { return s.f }
 func (s sample) H() *histogram.Histogram       { return nil }
 func (s sample) FH() *histogram.FloatHistogram { return nil }
