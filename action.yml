@@ -29,7 +29,7 @@ runs:
       run: echo "found=$(command -v go)" >> "$GITHUB_OUTPUT"
     - if: ${{ inputs.go-version != '' || steps.go.outputs.found == '' }}
       uses: actions/setup-go@b7ad1dad31e06c5925ef5d2fc7ad053ef454303e # v7.0.0
-      with: { go-version: "${{ inputs.go-version || '1.26.x' }}", check-latest: true }
+      with: { go-version: "${{ inputs.go-version || '1.27.x' }}", check-latest: true }
     - shell: bash
       env: { GOTOOLCHAIN: auto }
       run: make -C "$GITHUB_ACTION_PATH" bin/chaos

@@ -30,7 +30,7 @@ jobs:
     steps:
       - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
       - uses: actions/setup-go@b7ad1dad31e06c5925ef5d2fc7ad053ef454303e # v7.0.0
-        with: { go-version: 1.26.x, check-latest: true }
+        with: { go-version: 1.27.x, check-latest: true }
       - run: make race
   lint:
     runs-on: ubuntu-24.04
@@ -38,7 +38,7 @@ jobs:
     steps:
       - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
       - uses: actions/setup-go@b7ad1dad31e06c5925ef5d2fc7ad053ef454303e # v7.0.0
-        with: { go-version: 1.26.x, check-latest: true }
+        with: { go-version: 1.27.x, check-latest: true }
       - run: make lint
   other-systems:
     strategy:
@@ -49,7 +49,7 @@ jobs:
     steps:
       - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
       - uses: actions/setup-go@b7ad1dad31e06c5925ef5d2fc7ad053ef454303e # v7.0.0
-        with: { go-version: 1.26.x, check-latest: true }
+        with: { go-version: 1.27.x, check-latest: true }
       - run: go run ./cmd/chaos run --backend simulation
       - run: go run ./cmd/chaos replay scenarios/regress/testdata/update-crash.json --runs 20
   chaos:
@@ -59,7 +59,7 @@ jobs:
       - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
         with: { fetch-depth: 0 } # rolling-upgrade builds the last release
       - uses: actions/setup-go@b7ad1dad31e06c5925ef5d2fc7ad053ef454303e # v7.0.0
-        with: { go-version: 1.26.x, check-latest: true }
+        with: { go-version: 1.27.x, check-latest: true }
       - run: echo user_allow_other | sudo tee -a /etc/fuse.conf # for power and disk faults in containers
       - run: make chaos SEED=${{ github.run_number }}
       - if: always()

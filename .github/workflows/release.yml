@@ -14,7 +14,7 @@ jobs:
     steps:
       - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
       - uses: actions/setup-go@b7ad1dad31e06c5925ef5d2fc7ad053ef454303e # v7.0.0
-        with: { go-version: 1.26.x, check-latest: true }
+        with: { go-version: 1.27.x, check-latest: true }
       - run: sudo -E env "PATH=$PATH" make test-all # some tests need root, and here none may skip
   # One job proves and publishes. With the same source and Go, 'make release' builds the daemon of 'make packages'.
   release:
@@ -26,7 +26,7 @@ jobs:
       - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
         with: { fetch-depth: 0 }
       - uses: actions/setup-go@b7ad1dad31e06c5925ef5d2fc7ad053ef454303e # v7.0.0
-        with: { go-version: 1.26.x, check-latest: true }
+        with: { go-version: 1.27.x, check-latest: true }
       - run: .ci/prepare-runner
       - run: make release-tools packages
       - run: dpkg-deb --extract dist/membershipd_*_amd64.deb bin/package
