@@ -32,7 +32,12 @@ func (o Options) tls() (nats.Option, error) {
 	}
 	secure := o.sources() > 0 || o.CertFile != "" || o.ServerName != "" || anyTLS(o.Servers)
 	return func(n *nats.Options) error {
-		n.Secure = secure // without it, a node may still ask for TLS; with it, one that does not is refused
+		// nats.go takes any TLS setting as a demand for TLS, and then refuses a node without it. With no setting, it
+		// still uses TLS if the node asks for it, and trusts the host's authorities.
+		if !secure {
+			return nil
+		}
+		n.Secure = true
 		n.TLSConfig = &tls.Config{MinVersion: tls.VersionTLS13, ServerName: o.ServerName}
 		if o.CertFile != "" {
 			n.TLSCertCB = o.certificate
