@@ -38,7 +38,7 @@ const (
 var (
 	// helpLine matches a flag and its default in the help text. It accepts only literal values as defaults, and not a
 	// description such as "(default DATA-DIR/internal.nk)".
-	helpLine   = regexp.MustCompile(`(?m)^ +(?:-\w, )?--([\w-]+) .*?(?:\(default (".*"|\[.*\]|true|-?\d\S*)\))?$`)
+	helpLine   = regexp.MustCompile(`(?m)^ +(?:-\w, )?--([\w-]+)[ \[].*?(?:\(default (".*"|\[.*\]|true|-?\d\S*)\))?$`)
 	recordLine = regexp.MustCompile(`(?m)^membershipd serve --([\w-]+) = (".*")$`)
 	changeLine = regexp.MustCompile(`(?m)^[ \t]*(membershipd [^#\n]*) -> ("[^#\n]*")`)
 
