@@ -78,7 +78,8 @@ func ScriptScenario(s engine.Scenario, sc *script.Script, first ...engine.Step) 
 // itself healthy before then, and may lose a response. A script sends each request only once, so its first step would
 // be missed. The explorer must not wait, because its replays depend on the timing.
 func settlePlainRoutes(ctx context.Context, r *engine.Run) error {
-	if r.Build.Kind == cluster.Membershipd || len(cluster.IDs(r.Cluster)) == 1 || runsInExplorer(r) {
+	settledWhenReady := r.Plan.Server().Promises(cluster.ReadyNeedsQuorum)
+	if settledWhenReady || len(cluster.IDs(r.Cluster)) == 1 || runsInExplorer(r) {
 		return nil
 	}
 	return r.Play(ctx, engine.SettleRoutes())
