@@ -24,6 +24,9 @@ func (p *Cache) suspendSessionsIfStale() {
 		p.suspendedSessions = nil
 		return
 	}
+	if p.Age() < 0 && len(p.sessions.list()) == 0 {
+		return // a starting node that has never heard a majority has admitted nobody
+	}
 	if p.suspendedSessions == nil {
 		p.suspendedSessions = map[uint64]bool{}
 		p.log.Warn("stop serving users: this node has had no contact with a majority for --auth-max-staleness, and "+
