@@ -259,6 +259,7 @@ func (w *Churn) putUser(ctx context.Context, method string, to check.UserRecord,
 }
 
 func (w *Churn) putRole(ctx context.Context, r check.RoleRecord) bool {
+	r.NoErase = true
 	return w.put(ctx, "roles.put", check.TargetRoles, r, roleRequest(w.name, r))
 }
 
