@@ -3,6 +3,7 @@ package backup
 import (
 	"context"
 	"math"
+	"slices"
 	"time"
 
 	"github.com/unibus/unibus/sut/membershipd/control"
@@ -34,7 +35,7 @@ func (c *streamContents) lastOldSeq(ctx context.Context, origins originContext, 
 		case !c.predates(origins, live): // it is the stream that c has copied
 			return math.MaxUint64, nil
 		default:
-			if last, err = lastSeqBefore(ctx, origins.client, live, live.Created); err != nil {
+			if last, err = lastSeqBefore(ctx, origins.client, live, c.newSince(origins, live)); err != nil {
 				return 0, err
 			}
 			last, mirror = max(last, inSavedMirrors), live.config.Mirror
@@ -54,6 +55,13 @@ func (c *streamContents) lastOldSeq(ctx context.Context, origins originContext, 
 // The time of c's last message is not enough, because an upload resets it to the time of the last remaining message.
 func (c *streamContents) predates(origins originContext, live *streamDetails) bool {
 	return live.Created.After(c.state.LastTime) && live.Created.After(origins.savedAt)
+}
+
+// newSince returns the time from which on the live stream's messages are new to c, which predates that stream. The
+// stream's creation is not enough: a stream that was restored twice got new messages between the two restores.
+func (c *streamContents) newSince(origins originContext, live *streamDetails) time.Time {
+	lastCopy := slices.MaxFunc([]time.Time{c.state.LastTime, origins.savedAt}, time.Time.Compare)
+	return slices.MinFunc([]time.Time{live.Created, lastCopy.Add(clockSlack)}, time.Time.Compare)
 }
 
 // lastSeqBefore returns the sequence before the stream's first message from the given time on, or else its last one.

@@ -7,6 +7,7 @@ import (
 
 	"github.com/nats-io/nats.go/jetstream"
 
+	"github.com/unibus/unibus/sut/await"
 	"github.com/unibus/unibus/sut/membershipd/internal/servertest"
 )
 
@@ -57,6 +58,38 @@ func TestARestoredSourceSkipsNoNewMessage(t *testing.T) {
 				t.Errorf("A has %q, want %q", got, want)
 			}
 		})
+	}
+}
+
+func TestARestoredSourceSkipsNothingOfAnOriginThatWasRestoredTwice(t *testing.T) {
+	t.Parallel()
+	ctx, s := t.Context(), startEnforcing(t, "", jetstream.StreamConfig{Name: "O"},
+		jetstream.StreamConfig{Name: "A", Sources: []*jetstream.StreamSource{{Name: "O"}}})
+	s.serveControlAPI()
+	saveThenRestore := func(stream string) (restore func()) {
+		l := restoreLab{s, sure(Save(ctx, s.c, filepath.Join(t.TempDir(), "b.tar"), Request{Streams: []string{stream}}, nil))}
+		t.Cleanup(func() { sure(0, l.file.Close()) })
+		return func() { sure(l.restore(Choice{Streams: []string{stream}})) }
+	}
+	sure(s.Publish(ctx, "O", []byte("old")))
+	restoreO := saveThenRestore("O")
+	sure(s.Publish(ctx, "O", []byte("only in A")))
+	s.reaches("A", 2)
+	restoreA := saveThenRestore("A")
+	sure(0, s.DeleteStream(ctx, "A"))
+	sure(0, s.DeleteStream(ctx, "O"))
+	restoreO()
+	await.Sleep(ctx, clockSlack) // an earlier message could be one that A has copied, stamped by a clock that is ahead
+	sure(s.Publish(ctx, "O", []byte("new")))
+	sure(s.Publish(ctx, "O", []byte("newest")))
+	restoreO = saveThenRestore("O")
+	sure(0, s.DeleteStream(ctx, "O"))
+	restoreO()
+
+	restoreA()
+	servertest.WaitUntil(t, "A has caught up", func() bool { return slices.Contains(s.payloads("A"), "newest") })
+	if got, want := s.payloads("A"), []string{"old", "only in A", "new", "newest"}; !slices.Equal(got, want) {
+		t.Errorf("A has %q, want %q", got, want)
 	}
 }
 
