@@ -101,8 +101,19 @@ func (f *readForwarder) divert(name streamName, replica seam.Machine, get seam.D
 	}
 	go func() {
 		defer f.heldBytes.Add(-size)
-		deadline := time.Now().Add(leaderWait)
-		if !pollUntil(deadline, func() bool { return f.tryToAnswer(name, replica, get, deadline) || replica.Closed() }) {
+		began := time.Now()
+		deadline := began.Add(leaderWait)
+		attempt := func() bool {
+			if f.tryToAnswer(name, replica, get, deadline) || replica.Closed() {
+				return true
+			}
+			// The client has probably gone. Double the wait, or its many requests would keep the leader busy declining.
+			if !f.knowsInbox(name.Account, get.Reply) {
+				<-time.After(min(time.Since(began), time.Until(deadline)))
+			}
+			return false
+		}
+		if !pollUntil(deadline, attempt) {
 			replica.RefuseDirectGet(get)
 		}
 	}()
