@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/nats-io/nats.go/jetstream"
 
@@ -51,15 +52,16 @@ func (c *inProcess) lossesAfterStart(node int) []string {
 	return c.nodes[node].status().Store.Lost
 }
 
-// awaitInventories waits until all nodes have recorded that a stream with one replica has messages.
-func (c *inProcess) awaitInventories(name string) {
+// awaitInventories waits until all nodes have recorded that a stream with one replica has messages, or that its named
+// consumer has a state.
+func (c *inProcess) awaitInventories(name, consumer string) {
 	c.t.Helper()
 	for node, conf := range c.confs {
 		js := seam.JetStreamOf(c.nodes[node].running.Load().server.NATS)
 		untilTrue(c.t, conf.Name+" has "+name+" in an inventory", func() bool {
 			inventories, _ := os.ReadFile(filepath.Join(conf.DataDir, "unreplicated.json"))
 			return slices.ContainsFunc(js.Assets(), func(a seam.Asset) bool {
-				return a.Stream == name && a.Consumer == nil && strings.Contains(string(inventories), a.Group)
+				return a.Stream == name && a.ConsumerName == consumer && strings.Contains(string(inventories), a.Group)
 			})
 		})
 	}
@@ -78,7 +80,7 @@ func TestVanishedStreamIsReported(t *testing.T) {
 	c.unreplicatedStream(jetstream.StreamConfig{Name: "MEMORY", Storage: jetstream.MemoryStorage}, 3)
 	deletedAt := c.unreplicatedStream(jetstream.StreamConfig{Name: "DELETED"}, 3)
 	ordersAt := c.unreplicatedStream(jetstream.StreamConfig{Name: "ORDERS"}, 3)
-	c.awaitInventories("DELETED")
+	c.awaitInventories("DELETED", "")
 	wantLoss := func(when string, lost []string, want bool) {
 		t.Helper()
 		onlyOrders := len(lost) == 1 && strings.Contains(lost[0], "BUS/ORDERS: its only replica")
@@ -91,7 +93,7 @@ func TestVanishedStreamIsReported(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	c.awaitInventories("ORDERS")
+	c.awaitInventories("ORDERS", "")
 	for i := range c.nodes {
 		node := (ordersAt + i) % len(c.nodes)
 		c.stop(node)
@@ -108,7 +110,7 @@ func TestVanishedStreamIsReported(t *testing.T) {
 	if _, err := c.busAt(0).Publish(t.Context(), "ORDERS", nil); err != nil {
 		t.Fatal(err)
 	}
-	c.awaitInventories("ORDERS")
+	c.awaitInventories("ORDERS", "")
 	c.stop(ordersAt)
 	wantLoss("after another restart", c.lossesAfterStart(ordersAt), true)
 	c.stop(ordersAt)
@@ -117,4 +119,56 @@ func TestVanishedStreamIsReported(t *testing.T) {
 	c.stop(ordersAt)
 	remove(c.busStreamDir(ordersAt, "ORDERS"))
 	wantLoss("without the stream's directory", c.lossesAfterStart(ordersAt), true)
+}
+
+// TestVanishedConsumerIsReported gives each node an empty disk in turn. Only a durable consumer with one replica, whose
+// state was in a file, loses its position.
+func TestVanishedConsumerIsReported(t *testing.T) {
+	t.Parallel()
+	if testing.Short() {
+		t.Skip("runs a cluster")
+	}
+	const stream = "LOG"
+	c := newInProcess(t, nil)
+	c.startAll()
+	js := c.busAt(0)
+	if _, err := js.CreateStream(t.Context(), jetstream.StreamConfig{Name: stream, Replicas: 3}); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := js.Publish(t.Context(), stream, nil); err != nil {
+		t.Fatal(err)
+	}
+	var aloneAt int
+	for _, config := range []jetstream.ConsumerConfig{
+		{Durable: "replicated"},
+		{Durable: "memory", Replicas: 1, MemoryStorage: true},
+		{Name: "ephemeral", Replicas: 1, InactiveThreshold: time.Hour},
+		{Durable: "alone", Replicas: 1},
+	} {
+		consumer, err := js.CreateConsumer(t.Context(), stream, config)
+		if err == nil {
+			err = NextMessage(t, consumer).DoubleAck(t.Context())
+		}
+		if err != nil {
+			t.Fatal(err)
+		}
+		aloneAt = slices.IndexFunc(c.confs, func(n Config) bool { return n.Name == consumer.CachedInfo().Cluster.Leader })
+	}
+	c.awaitInventories(stream, "alone")
+	c.stop(aloneAt)
+	if lost := c.lossesAfterStart(aloneAt); len(lost) > 0 {
+		t.Fatalf("after a restart, the node reports the losses %q", lost)
+	}
+	for i := range c.nodes {
+		node := (aloneAt + i) % len(c.nodes)
+		c.stop(node)
+		if err := os.RemoveAll(c.confs[node].DataDir); err != nil {
+			t.Fatal(err)
+		}
+		lost := c.lossesAfterStart(node)
+		onlyAlone := len(lost) == 1 && strings.Contains(lost[0], "by their deliver policy: alone;")
+		if node == aloneAt && !onlyAlone || node != aloneAt && len(lost) > 0 {
+			t.Fatalf("on an empty disk, %s reports the losses %q", c.confs[node].Name, lost)
+		}
+	}
 }

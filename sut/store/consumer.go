@@ -62,6 +62,18 @@ func (s Stream) Consumers() ([]Consumer, error) {
 	return all, nil
 }
 
+// HasConsumerState reports whether the named consumer has a state file, without reading that file.
+func (s Stream) HasConsumerState(name string) bool {
+	_, err := os.Stat(filepath.Join(s.Dir, consumersDir, name, consumerFile))
+	return !errors.Is(err, os.ErrNotExist)
+}
+
+// ConsumersWithState lists the consumers that have a state file.
+func (s Stream) ConsumersWithState() []string {
+	names, _ := subdirs(filepath.Join(s.Dir, consumersDir)) // there may be none
+	return slices.DeleteFunc(names, func(name string) bool { return !s.HasConsumerState(name) })
+}
+
 // openConsumer decodes a state. Without its key, nothing says that it is damaged.
 func (s Stream) openConsumer(name string, b []byte) (Consumer, error) {
 	key, err := s.consumerKey(name).read()

@@ -38,7 +38,7 @@ type quarantine struct {
 	Dropped int `json:"dropped,omitempty"`
 	// VanishedGroup is the name of the stream's Raft group, if all files of the stream were gone. See vanished.go.
 	VanishedGroup string `json:"vanished,omitempty"`
-	// Consumers names the consumers with one replica whose state was damaged.
+	// Consumers names the consumers with one replica whose state was damaged or gone.
 	Consumers []string `json:"consumers,omitempty"`
 	// UnconfirmedCreatedAt is when the stream was created, while a deletion may explain the loss. See
 	// [Guard.ConfirmLosses].
@@ -67,8 +67,8 @@ func (k quarantine) loss() string {
 	if len(k.Consumers) == 0 {
 		return messages
 	}
-	consumers := fmt.Sprintf("the state of these consumers was damaged, and they begin again by their deliver policy: %s",
-		strings.Join(k.Consumers, ", "))
+	consumers := fmt.Sprintf("the state of these consumers was damaged or gone, and they begin again by their deliver "+
+		"policy: %s", strings.Join(k.Consumers, ", "))
 	if messages != "" {
 		return messages + "; " + consumers
 	}

@@ -6,8 +6,10 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"maps"
 	"math"
 	"os"
+	"path"
 	"path/filepath"
 	"slices"
 	"time"
@@ -37,10 +39,13 @@ import (
 // An inventory identifies a stream by the name of its Raft group, which a stream has even with one replica. The name is
 // random, and changes when the stream is created again, restored or scaled up. So an outdated inventory never names a
 // newer stream of the same name.
+//
+// The same holds for a durable consumer with one replica, which would silently start over by its deliver policy. It is
+// in the inventory while it has a state file.
 
 const (
-	// streamsAtStartFile lists the streams that the store had at the start. It exists until they have been compared with
-	// the inventory. A node that restarts before then would otherwise take the empty streams for the original ones.
+	// streamsAtStartFile lists the streams and consumers that the store had at the start. It exists until they have been
+	// compared with the inventory. A node that restarts before then would otherwise take the empty ones for the originals.
 	streamsAtStartFile = "streams-at-start.json"
 	// inventoryInterval is how often the node looks for streams that have stored their first message.
 	inventoryInterval = time.Second
@@ -59,16 +64,19 @@ func (g *Guard) NoteStreams() error {
 		if blocks, _ := s.BlockNumbers(); s.Err == nil || len(blocks) > 0 { // more than an empty directory
 			g.streamsAtStart = append(g.streamsAtStart, s.Target())
 		}
+		for _, consumer := range s.ConsumersWithState() {
+			g.streamsAtStart = append(g.streamsAtStart, s.Target()+"/"+consumer)
+		}
 	}
-	path := filepath.Join(g.cfg.DataDir, streamsAtStartFile)
+	file := filepath.Join(g.cfg.DataDir, streamsAtStartFile)
 	var earlier []string
-	if b, err := os.ReadFile(path); err == nil && json.Unmarshal(b, &earlier) == nil {
+	if b, err := os.ReadFile(file); err == nil && json.Unmarshal(b, &earlier) == nil {
 		slices.Sort(earlier)
 		g.streamsAtStart = slices.DeleteFunc(g.streamsAtStart, func(target string) bool { return !has(earlier, target) })
 	}
 	slices.Sort(g.streamsAtStart)
 	b, _ := json.Marshal(g.streamsAtStart) // strings always can be
-	if err := durable.Replace(path, b); err != nil {
+	if err := durable.Replace(file, b); err != nil {
 		g.log.Warn("cannot record which streams the store has", "error", err)
 	}
 	return nil
@@ -121,15 +129,20 @@ func (g *Guard) reportVanished(ctx context.Context, nc *nats.Conn, js *seam.JetS
 	if err != nil {
 		return nil, err
 	}
+	vanished := map[string][]seam.Asset{} // by stream; the stream itself comes before its consumers
 	for _, a := range js.Assets() {
+		stream := path.Join(a.Account, a.Stream)
 		switch {
 		case !g.isOnlyHere(a) || !has(inventory, a.Group):
-		case has(g.streamsAtStart, a.Account+"/"+a.Stream):
+		case has(g.streamsAtStart, path.Join(stream, a.ConsumerName)):
 			intact = append(intact, a.Group)
 		default:
-			if err := g.recordVanished(a); err != nil {
-				return nil, err
-			}
+			vanished[stream] = append(vanished[stream], a)
+		}
+	}
+	for _, stream := range slices.Sorted(maps.Keys(vanished)) {
+		if err := g.recordVanished(vanished[stream]); err != nil {
+			return nil, err
 		}
 	}
 	slices.Sort(intact)
@@ -140,30 +153,43 @@ func (g *Guard) reportVanished(ctx context.Context, nc *nats.Conn, js *seam.JetS
 	return intact, durable.SyncDir(g.cfg.DataDir)
 }
 
-// isOnlyHere reports whether a is a stream whose only replica is on this node. It excludes the nodes bucket, whose
-// records are written again every second.
+// isOnlyHere reports whether a is a stream or a durable consumer whose only replica is on this node. It excludes the
+// nodes bucket, whose records are written again every second.
 func (g *Guard) isOnlyHere(a seam.Asset) bool {
-	if a.Consumer != nil || len(a.Peers) != 1 || a.Peers[0] != g.peerID {
+	if a.Consumer != nil && a.Consumer.Durable == "" || len(a.Peers) != 1 || a.Peers[0] != g.peerID {
 		return false
 	}
 	return a.Account != streams.AccountControl || a.Stream != streams.BucketStream(streams.BucketNodes)
 }
 
-// recordVanished saves and reports the loss of a stream, unless that has been done already.
-func (g *Guard) recordVanished(a seam.Asset) error {
-	if g.knowsVanished(a.Group) {
+// recordVanished saves and reports the loss of one stream, or else of some of its consumers. It does not report a
+// stream twice.
+func (g *Guard) recordVanished(assets []seam.Asset) error {
+	first := assets[0]
+	if g.knowsVanished(first.Group) {
 		return nil
 	}
-	dir := filepath.Join(g.cfg.DataDir, jetstreamDir, a.Account, "streams", a.Stream)
-	record, err := g.newQuarantine(&storedReplica{Stream: store.Stream{Account: a.Account, Name: a.Stream, Dir: dir},
-		why: "its files were gone when the node started"})
+	record, err := g.newQuarantine(&storedReplica{Stream: g.filesOf(first),
+		why: "files were gone when the node started"})
 	if err != nil {
 		return err
 	}
-	record.VanishedGroup = a.Group
+	if first.Consumer == nil {
+		record.VanishedGroup = first.Group
+	} else {
+		for _, a := range assets {
+			record.Consumers = append(record.Consumers, a.ConsumerName)
+		}
+	}
 	record.Last = math.MaxUint64 // or an earlier release would remove the record as settled
 	g.reportLoss(*record)
 	return g.saveQuarantine(record)
+}
+
+// filesOf returns the directory of an asset's stream.
+func (g *Guard) filesOf(a seam.Asset) store.Stream {
+	return store.Stream{Account: a.Account, Name: a.Stream,
+		Dir: filepath.Join(g.cfg.DataDir, jetstreamDir, a.Account, "streams", a.Stream)}
 }
 
 func (g *Guard) knowsVanished(group string) bool {
@@ -177,11 +203,14 @@ func (g *Guard) knowsVanished(group string) bool {
 	return false
 }
 
-// takeInventory returns the sorted Raft group names of the streams that only this node has, and that have stored a
-// message in a file. It does not examine the streams of the previous inventory again.
+// takeInventory returns the sorted Raft group names of the streams and consumers that only this node has, and that have
+// stored a message or a state in a file. It does not examine the streams of the previous inventory again.
 func (g *Guard) takeInventory(js *seam.JetStream, previous []string) (groups []string) {
 	for _, a := range js.Assets() {
-		if g.isOnlyHere(a) && (has(previous, a.Group) || g.hasStoredMessages(a)) {
+		switch {
+		case !g.isOnlyHere(a):
+		case a.Consumer == nil && (has(previous, a.Group) || g.hasStoredMessages(a)),
+			a.Consumer != nil && g.filesOf(a).HasConsumerState(a.ConsumerName):
 			groups = append(groups, a.Group)
 		}
 	}
