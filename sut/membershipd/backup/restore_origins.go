@@ -2,6 +2,7 @@ package backup
 
 import (
 	"context"
+	"crypto/sha256"
 	"math"
 	"slices"
 	"time"
@@ -15,9 +16,11 @@ import (
 // it gives the sequences 9 and 10 to new messages. A must therefore resume after 8. That holds whether O is restored
 // before A, with A or after A, and whether A sources O itself or a mirror of O, which has O's sequences.
 
-// lastOldSeq returns the highest sequence up to which the named origin has, or will have, the messages that existed
+// lastOldSeq returns the highest sequence up to which a source's origin has, or will have, the messages that existed
 // when c was saved. It follows mirrors to the stream that assigns the sequences.
-func (c *streamContents) lastOldSeq(ctx context.Context, origins originContext, name string) (last uint64, _ error) {
+func (c *streamContents) lastOldSeq(ctx context.Context, origins originContext,
+	s *sourceState) (last uint64, _ error) {
+	name := s.Name
 	var inSavedMirrors uint64 // a restored origin continues after these
 	for seen := map[string]bool{}; !seen[name]; {
 		seen[name] = true
@@ -35,7 +38,7 @@ func (c *streamContents) lastOldSeq(ctx context.Context, origins originContext, 
 		case !c.predates(origins, live): // it is the stream that c has copied
 			return math.MaxUint64, nil
 		default:
-			if last, err = lastSeqBefore(ctx, origins.client, live, c.newSince(origins, live)); err != nil {
+			if last, err = c.lastOldSeqIn(ctx, origins, live, s.last); err != nil {
 				return 0, err
 			}
 			last, mirror = max(last, inSavedMirrors), live.config.Mirror
@@ -57,11 +60,26 @@ func (c *streamContents) predates(origins originContext, live *streamDetails) bo
 	return live.Created.After(c.state.LastTime) && live.Created.After(origins.savedAt)
 }
 
-// newSince returns the time from which on the live stream's messages are new to c, which predates that stream. The
-// stream's creation is not enough: a stream that was restored twice got new messages between the two restores.
-func (c *streamContents) newSince(origins originContext, live *streamDetails) time.Time {
-	lastCopy := slices.MaxFunc([]time.Time{c.state.LastTime, origins.savedAt}, time.Time.Compare)
-	return slices.MinFunc([]time.Time{live.Created, lastCopy.Add(clockSlack)}, time.Time.Compare)
+// lastOldSeqIn returns the sequence before the first message that is new to c, in a live stream that c predates. The
+// stream's creation is not enough to tell: a stream that was restored twice got new messages between the two restores.
+func (c *streamContents) lastOldSeqIn(ctx context.Context, origins originContext, live *streamDetails,
+	lastCopy sourcedMsg) (uint64, error) {
+	newSince := slices.MaxFunc([]time.Time{c.state.LastTime, origins.savedAt}, time.Time.Compare)
+	// A clock that is ahead makes copied messages look new. Allow for that only if the stream still has the last message
+	// that c has copied, because a duplicate is better than a gap.
+	if lastCopy.originSeq > 0 {
+		original, err := getMessage(ctx, origins.client, live.config.Name, fields{"seq": lastCopy.originSeq})
+		if err != nil {
+			return 0, err
+		}
+		if original.Sequence > 0 && sha256.Sum256(original.Data) == lastCopy.payloadSum {
+			newSince = newSince.Add(clockSlack)
+		}
+	}
+	if live.Created.Before(newSince) {
+		newSince = live.Created
+	}
+	return lastSeqBefore(ctx, origins.client, live, newSince)
 }
 
 // lastSeqBefore returns the sequence before the stream's first message from the given time on, or else its last one.

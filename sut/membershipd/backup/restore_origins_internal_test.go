@@ -7,7 +7,6 @@ import (
 
 	"github.com/nats-io/nats.go/jetstream"
 
-	"github.com/unibus/unibus/sut/await"
 	"github.com/unibus/unibus/sut/membershipd/internal/servertest"
 )
 
@@ -67,7 +66,8 @@ func TestARestoredSourceSkipsNothingOfAnOriginThatWasRestoredTwice(t *testing.T)
 		jetstream.StreamConfig{Name: "A", Sources: []*jetstream.StreamSource{{Name: "O"}}})
 	s.serveControlAPI()
 	saveThenRestore := func(stream string) (restore func()) {
-		l := restoreLab{s, sure(Save(ctx, s.c, filepath.Join(t.TempDir(), "b.tar"), Request{Streams: []string{stream}}, nil))}
+		path := filepath.Join(t.TempDir(), "b.tar")
+		l := restoreLab{s, sure(Save(ctx, s.c, path, Request{Streams: []string{stream}}, nil))}
 		t.Cleanup(func() { sure(0, l.file.Close()) })
 		return func() { sure(l.restore(Choice{Streams: []string{stream}})) }
 	}
@@ -79,7 +79,6 @@ func TestARestoredSourceSkipsNothingOfAnOriginThatWasRestoredTwice(t *testing.T)
 	sure(0, s.DeleteStream(ctx, "A"))
 	sure(0, s.DeleteStream(ctx, "O"))
 	restoreO()
-	await.Sleep(ctx, clockSlack) // an earlier message could be one that A has copied, stamped by a clock that is ahead
 	sure(s.Publish(ctx, "O", []byte("new")))
 	sure(s.Publish(ctx, "O", []byte("newest")))
 	restoreO = saveThenRestore("O")

@@ -3,6 +3,7 @@ package backup
 import (
 	"cmp"
 	"context"
+	"crypto/sha256"
 	"fmt"
 	"regexp"
 	"slices"
@@ -128,7 +129,10 @@ type sourceState struct {
 
 // A sourcedMsg identifies a message by its sequences in the stream and in the origin. It is zero if
 // there is no such message.
-type sourcedMsg struct{ seq, originSeq uint64 }
+type sourcedMsg struct {
+	seq, originSeq uint64
+	payloadSum     [sha256.Size]byte
+}
 
 // sourceOf returns the source that copied e, and the sequence of e in the origin. It returns nil if
 // e is from none of c.sources.
@@ -173,7 +177,7 @@ func (c *streamContents) scanSourceHeaders(ctx context.Context) error {
 		}
 		previous = e.Sequence
 		if s, position := c.sourceOf(e); s != nil {
-			s.last = sourcedMsg{seq: e.Sequence, originSeq: position}
+			s.last = sourcedMsg{seq: e.Sequence, originSeq: position, payloadSum: sha256.Sum256(e.content[e.HeaderSize:])}
 			if !e.expired(now, c.config) {
 				s.lastUnexpired = s.last
 			}

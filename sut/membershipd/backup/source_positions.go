@@ -248,7 +248,7 @@ func (c *streamContents) planSource(ctx context.Context, origins originContext, 
 		s.position = min(s.position, originStream.State.Last)
 	case restoredToo, originIsNewer:
 		// A backup saves its streams at different times, so the restored origin may end before the position.
-		last, err := c.lastOldSeq(ctx, origins, s.Name)
+		last, err := c.lastOldSeq(ctx, origins, s)
 		if err != nil {
 			return fmt.Errorf("its source %s: %w", s.Name, err)
 		}
