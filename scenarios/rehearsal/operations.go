@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"slices"
 	"time"
 
 	"github.com/unibus/unibus/scenarios/engine"
@@ -82,20 +83,29 @@ func (w *workstation) fourthNode() []engine.Step {
 }
 
 // restoreStream backs up the running cluster, and replaces a stream by its copy.
-func (w *workstation) restoreStream() []engine.Step {
-	return []engine.Step{
+func (w *workstation) restoreStream(p *engine.Plan) []engine.Step {
+	restore := func(ctx context.Context) (int, error) {
+		return w.admin(ctx, "n2", "restore", w.path("monday.tar"), "--stream", traffic.OrdersStream, "--replace",
+			traffic.OrdersStream)
+	}
+	var unmirror []engine.Step
+	if p.Revision >= safeDefaultsRevision {
+		unmirror = []engine.Step{
+			w.refuse("restore of a stream that the second site mirrors", restore),
+			engine.Do("remove the second site's consumer", w.removeMirror),
+		}
+	}
+	return slices.Concat([]engine.Step{
 		w.run("backup of the running cluster", func(ctx context.Context) (int, error) {
 			return w.admin(ctx, "n1", "backup", w.path("monday.tar"), "--all-streams")
 		}),
 		w.run("backup verify", func(ctx context.Context) (int, error) {
 			return w.command(ctx, w.first(), "backup", "verify", w.path("monday.tar"))
 		}),
-		w.run("restore of a stream", func(ctx context.Context) (int, error) {
-			return w.admin(ctx, "n2", "restore", w.path("monday.tar"), "--stream", traffic.OrdersStream, "--replace",
-				traffic.OrdersStream)
-		}),
+	}, unmirror, []engine.Step{
+		w.run("restore of a stream", restore),
 		engine.ConvergeFromNow("after the restore of a stream"), w.sameMessages("restored stream", "n3", w),
-	}
+	})
 }
 
 // sameMessages compares the orders of a node with the last count, and logs in there.

@@ -35,8 +35,9 @@ const (
 	checked  = "check: "  // what was found on the hosts
 )
 
-// safeDefaultsRevision is the revision of the scenario from which "mirror promote" refuses a connected mirror, two
-// nodes make nightly backups, and a restore of the nodes' files keeps the current users.
+// safeDefaultsRevision is the revision of the scenario from which "mirror promote" refuses a connected mirror, a
+// restore refuses a mirrored stream, two nodes make nightly backups, and a restore of the nodes' files keeps the
+// current users.
 const safeDefaultsRevision = 2
 
 // hosts is a cluster of hosts on which nothing is installed. Package docker/hosts implements it.
@@ -66,7 +67,7 @@ func Scenario() engine.Scenario {
 				w.prepareSites(second), w.deadHost(), w.diskRepairs(p), w.signOn(), w.newSecrets(), w.fourthNode(),
 				w.mirror(p.Nodes(), second),
 				[]engine.Step{engine.StopLoad(), engine.Converge("without clients")}, w.siteLost(p, second),
-				w.restoreStream(), w.backup(p), w.quorumGone())
+				w.restoreStream(p), w.backup(p), w.quorumGone())
 		},
 		Claims: claims,
 	}
