@@ -8,9 +8,8 @@
 # permission in between. The export and that setting outlast a failed run, and the next run continues
 # with them: a new export would have the restored permissions.
 
-# shellcheck disable=SC2154 # lib.bash sets state, config and units
-readonly kept=$state/kept-access loopback_env=$config/loopback-only.env \
-	loopback_conf=$units/$service.d/loopback-only.conf
+# shellcheck disable=SC2154 # lib.bash sets state, config, units and loopback_env
+readonly kept=$state/kept-access loopback_conf=$units/$service.d/loopback-only.conf
 
 keeper=''  # the node whose host has the export; empty if the restore keeps no access data
 resumed='' # set if an earlier run made the export
@@ -62,6 +61,8 @@ save_access() {
 close_to_clients() {
 	say "install -d -m 0755 $config ${loopback_conf%/*}"
 	say "echo UNIBUS_CLIENT_LISTEN=127.0.0.1:${SETTING[CLIENT_PORT]} >$loopback_env"
+	# A load balancer must not get a 200 from /readyz while its clients cannot connect.
+	say "echo UNIBUS_HTTP_LISTEN=127.0.0.1:${SETTING[HTTP_PORT]} >>$loopback_env"
 	if [[ -n ${SETTING[LEAFNODE_PORT]:-} ]]; then
 		say "echo UNIBUS_LEAFNODE_LISTEN=127.0.0.1:${SETTING[LEAFNODE_PORT]} >>$loopback_env"
 	fi

@@ -14,8 +14,8 @@ import (
 	"github.com/unibus/unibus/sut/cluster/program"
 )
 
-// restartDaemon is like runDaemon, but also stops and restarts the daemon. It appends to the file "starts" whether
-// the daemon was to accept clients only on loopback.
+// restartDaemon is like runDaemon, but also stops and restarts the daemon. It appends to the file "starts" the
+// addresses on which the daemon was to serve clients and HTTP.
 const restartDaemon = `#!/bin/bash
 stop() {
 	test -e $HOST/pid || return 0
@@ -26,8 +26,9 @@ stop() {
 start() {
 	test -e $HOST/pid && return
 	more=$(sed -n 's/^EnvironmentFile=//p' $HOST/etc/systemd/system/membershipd.service.d/*.conf 2>/dev/null)
-	cat $HOST/etc/unibus/membershipd.env $more | grep ^UNIBUS_CLIENT_LISTEN | tail -n 1 |
-		grep -oE '[0-9.]+:' >>$HOST/starts
+	for port in CLIENT HTTP; do
+		cat $HOST/etc/unibus/membershipd.env $more | grep ^UNIBUS_${port}_LISTEN | tail -n 1 | grep -oE '[0-9.]+:'
+	done | xargs >>$HOST/starts
 	mapfile -t settings < <(sed -nE "s#=/(etc|var)/#=$HOST/\1/#; s#=(0.0.0.0|127.0.0.1):#=${HOST##*/}:#; /^UNIBUS_/p" \
 		$HOST/etc/unibus/membershipd.env $more)
 	mkdir -p $HOST/var/lib/unibus
@@ -109,7 +110,8 @@ func TestRestoreOfFilesKeepsRevocations(t *testing.T) {
 	if got := admin("export"); got != current {
 		t.Errorf("after the restore the cluster has\n%s\nwant\n%s", got, current)
 	}
-	if got, want := s.read(s.at(0, "starts")), "127.0.0.1:\n127.0.0.1:\n0.0.0.0:\n"; got != want {
+	const closed, open = "127.0.0.1: 127.0.0.1:\n", "0.0.0.0: 127.0.0.8:\n"
+	if got, want := s.read(s.at(0, "starts")), closed+closed+open; got != want {
 		t.Errorf("n1 listened on %q, want %q", got, want)
 	}
 

@@ -28,6 +28,7 @@ need() {
 # Where things are on a host.
 # shellcheck disable=SC2034 # the scripts use them
 readonly service=membershipd.service prefix=/opt/unibus config=/etc/unibus state=/var/lib/unibus
+readonly loopback_env=$config/loopback-only.env # exists while a restore keeps the node on loopback
 # shellcheck source=compat.sh
 source "$(dirname "${BASH_SOURCE[0]}")/compat.sh"
 
@@ -306,7 +307,10 @@ http_functions() {
 	cat <<EOF
 http_get() { # PATH: prints the body; fails unless the status is 200
 	local status line
-	{ exec 9<>/dev/tcp/$(http_host "$1")/${SETTING[HTTP_PORT]}; } 2>/dev/null || return 1
+	{
+		exec 9<>/dev/tcp/$(http_host "$1")/${SETTING[HTTP_PORT]} ||
+			{ test -e $loopback_env && exec 9<>/dev/tcp/127.0.0.1/${SETTING[HTTP_PORT]}; }
+	} 2>/dev/null || return 1
 	printf 'GET %s HTTP/1.0\r\n\r\n' "\$1" >&9
 	IFS=' ' read -r -t 5 _ status _ <&9 || { exec 9>&-; return 1; }
 	while IFS= read -r -t 5 line <&9 && [[ -n \${line%\$'\r'} ]]; do :; done
