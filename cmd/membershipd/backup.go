@@ -158,6 +158,7 @@ func parseRecipients(keys []string) ([]age.Recipient, error) {
 	if len(keys) == 0 {
 		return nil, nil
 	}
+	//nolint:staticcheck // the suggested replacement refuses the X25519 keys that installed hosts have
 	recipients, err := age.ParseRecipients(strings.NewReader(strings.Join(keys, "\n")))
 	if err != nil {
 		return nil, fmt.Errorf("--recipient: %w", err)

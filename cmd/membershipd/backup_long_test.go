@@ -155,7 +155,7 @@ func TestBackupOfEncryptedStore(t *testing.T) {
 	admin.want(exitFailed, "restore DIR/plain.tar --stream A --replace A", "store is encrypted", "--identity-file")
 	admin.want(exitOK, "restore DIR/plain.tar --stream A --replace A --plain", "run it again to reopen")
 
-	classic, err1 := age.GenerateX25519Identity()
+	classic, err1 := age.GenerateX25519Identity() //nolint:staticcheck // such keys must keep working
 	hybrid, err2 := age.GenerateHybridIdentity()
 	noError(t, errors.Join(err1, err2))
 	for identity, recipient := range map[string]string{

@@ -181,8 +181,8 @@ func (c *testCluster) lastBackup(t *testing.T) (line string) {
 // encrypts makes a backup that only one key can read, and leaves no other file.
 func encrypts(ctx context.Context, t *testing.T, admin *control.Client) {
 	t.Helper()
-	owner, err := age.GenerateX25519Identity()
-	other, err2 := age.GenerateX25519Identity()
+	owner, err := age.GenerateHybridIdentity()
+	other, err2 := age.GenerateHybridIdentity()
 	if err := errors.Join(err, err2); err != nil {
 		t.Fatal(err)
 	}

@@ -65,27 +65,26 @@ func TestARestoredSourceSkipsNothingOfAnOriginThatWasRestoredTwice(t *testing.T)
 	ctx, s := t.Context(), startEnforcing(t, "", jetstream.StreamConfig{Name: "O"},
 		jetstream.StreamConfig{Name: "A", Sources: []*jetstream.StreamSource{{Name: "O"}}})
 	s.serveControlAPI()
-	saveThenRestore := func(stream string) (restore func()) {
-		path := filepath.Join(t.TempDir(), "b.tar")
-		l := restoreLab{s, sure(Save(ctx, s.c, path, Request{Streams: []string{stream}}, nil))}
-		t.Cleanup(func() { sure(0, l.file.Close()) })
-		return func() { sure(l.restore(Choice{Streams: []string{stream}})) }
+	save := func(stream string) restoreLab {
+		file := sure(Save(ctx, s.c, filepath.Join(t.TempDir(), "b.tar"), Request{Streams: []string{stream}}, nil))
+		t.Cleanup(func() { sure(0, file.Close()) })
+		return restoreLab{s, file}
 	}
 	sure(s.Publish(ctx, "O", []byte("old")))
-	restoreO := saveThenRestore("O")
+	savedO := save("O")
 	sure(s.Publish(ctx, "O", []byte("only in A")))
 	s.reaches("A", 2)
-	restoreA := saveThenRestore("A")
+	savedA := save("A")
 	sure(0, s.DeleteStream(ctx, "A"))
 	sure(0, s.DeleteStream(ctx, "O"))
-	restoreO()
+	sure(savedO.restore(Choice{Streams: []string{"O"}}))
 	sure(s.Publish(ctx, "O", []byte("new")))
 	sure(s.Publish(ctx, "O", []byte("newest")))
-	restoreO = saveThenRestore("O")
+	savedO = save("O")
 	sure(0, s.DeleteStream(ctx, "O"))
-	restoreO()
+	sure(savedO.restore(Choice{Streams: []string{"O"}}))
 
-	restoreA()
+	sure(savedA.restore(Choice{Streams: []string{"A"}}))
 	servertest.WaitUntil(t, "A has caught up", func() bool { return slices.Contains(s.payloads("A"), "newest") })
 	if got, want := s.payloads("A"), []string{"old", "only in A", "new", "newest"}; !slices.Equal(got, want) {
 		t.Errorf("A has %q, want %q", got, want)

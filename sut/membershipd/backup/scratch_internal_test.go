@@ -15,7 +15,7 @@ func TestAnEncryptedBackupPutsNoPlainTextOnDisk(t *testing.T) {
 	ctx, s := t.Context(), startPlain(t, "", jetstream.StreamConfig{Name: "S", Description: "a secret description"})
 	s.serveControlAPI()
 	sure(s.Publish(ctx, "S", []byte("a secret message")))
-	key, path := sure(age.GenerateX25519Identity()), filepath.Join(t.TempDir(), "b.tar.age")
+	key, path := sure(age.GenerateHybridIdentity()), filepath.Join(t.TempDir(), "b.tar.age")
 	f := sure(Save(ctx, s.c, path, Request{AllStreams: true, Recipients: []age.Recipient{key.Recipient()}}, nil))
 	defer f.Close() //nolint:errcheck // only read
 	scratch := sure(io.ReadAll(io.NewSectionReader(f.f, 0, f.content.Size())))
