@@ -92,7 +92,7 @@ func (w *workstation) restoreStream(p *engine.Plan) []engine.Step {
 	if p.Revision >= safeDefaultsRevision {
 		unmirror = []engine.Step{
 			w.refuse("restore of a stream that the second site mirrors", restore),
-			engine.Do("remove the second site's consumer", w.removeMirror),
+			w.run("removal of the second site's consumer", w.removeMirror),
 		}
 	}
 	return slices.Concat([]engine.Step{

@@ -8,12 +8,10 @@ import (
 	"strings"
 	"time"
 
-	"github.com/nats-io/nats.go/jetstream"
-
 	"github.com/unibus/unibus/scenarios/engine"
 	"github.com/unibus/unibus/scenarios/internal/base/wording"
 	"github.com/unibus/unibus/scenarios/traffic"
-	"github.com/unibus/unibus/sut/client"
+	"github.com/unibus/unibus/scenarios/workload"
 	"github.com/unibus/unibus/sut/cluster"
 )
 
@@ -154,16 +152,8 @@ func (w *workstation) promote(p *engine.Plan, second *workstation) []engine.Step
 }
 
 // removeMirror does what the manual's "nats consumer rm" does at the first site.
-func (w *workstation) removeMirror(ctx context.Context, _ *engine.Run) error {
-	c, err := client.Connect(ctx, client.Options{Servers: []string{w.url("n1")}, SeedFile: w.secret("admin.nk"),
-		CAFile: w.secret("client-trust.crt"), Name: "rehearsal"})
-	if err != nil {
-		return err
-	}
-	defer c.Close()
-	js, err := jetstream.New(c)
-	if err != nil {
-		return err
-	}
-	return js.DeleteConsumer(ctx, traffic.OrdersStream, secondSite)
+func (w *workstation) removeMirror(ctx context.Context) (exit int, err error) {
+	return 0, w.r.Env.With(ctx, "operator", func(c *workload.Client) error {
+		return c.JS.DeleteConsumer(ctx, traffic.OrdersStream, secondSite)
+	})
 }
