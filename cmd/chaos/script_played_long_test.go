@@ -34,6 +34,7 @@ func TestAStepHappensAsWrittenOrTheRunIsInconclusive(t *testing.T) {
 			"- {received: a, want: {messages: 0}}" + heal, exitInconclusive, "its subscriber has no connection"},
 		"a queue group may lose a member": {onThird + "- {subscribe: {subject: a, queue: q}, from: n1}\n" +
 			"- {subscribe: {subject: a, queue: q}, from: n2}\n" + killFirst +
+			"- wait: 1s\n" + // until n2 sees its routes close, it may send the message to the dead member
 			"- {publish: {subject: a, core: true}, from: n2}\n- {received: a, want: {messages: 1, within: 2s}}" + heal,
 			exitOK, "PASS as-wanted"},
 		"a subscription does not answer": {single + "- publish: {subject: s, count: 3}\n- subscribe: s\n" +
