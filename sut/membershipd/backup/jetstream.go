@@ -54,11 +54,16 @@ func callWithin(ctx context.Context, limit time.Duration, c *control.Client, wha
 
 // send takes an empty answer for a success.
 func send(ctx context.Context, c *control.Client, request *nats.Msg, resp any) error {
-	limited, cancel := context.WithTimeout(ctx, responseTimeout)
+	ctx, cancel := context.WithTimeoutCause(ctx, responseTimeout, errSilent)
 	defer cancel()
-	msg, err := c.RequestMsg(limited, request)
+	return sendUntilDone(ctx, c, request, resp)
+}
+
+// sendUntilDone is send without a timeout of its own. The caller ends the wait by canceling ctx with errSilent.
+func sendUntilDone(ctx context.Context, c *control.Client, request *nats.Msg, resp any) error {
+	msg, err := c.RequestMsg(ctx, request)
 	switch {
-	case errors.Is(err, context.DeadlineExceeded) && ctx.Err() == nil:
+	case err != nil && errors.Is(context.Cause(ctx), errSilent):
 		return errSilent
 	case err != nil || len(msg.Data) == 0:
 		return err

@@ -3,7 +3,6 @@ package backup
 import (
 	"context"
 	"encoding/json"
-	"errors"
 	"fmt"
 	"io"
 	"time"
@@ -12,7 +11,6 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
-	"github.com/unibus/unibus/sut/await"
 	"github.com/unibus/unibus/sut/membershipd/control"
 )
 
@@ -204,7 +202,7 @@ func (s Stream) restore(ctx context.Context, c *control.Client, data io.Reader, 
 	if err != nil {
 		return err
 	}
-	if err = upload(ctx, c, to.Subject, data, progress); err != nil {
+	if err = upload(ctx, c, s.Name, to.Subject, data, progress); err != nil {
 		end(ctx, c, to.Subject)
 	}
 	return err
@@ -214,36 +212,3 @@ func (s Stream) restore(ctx context.Context, c *control.Client, data io.Reader, 
 type notStartedError struct{ error }
 
 func (e notStartedError) Unwrap() error { return e.error }
-
-// end tells nats-server that no more comes, and waits until it has unpacked the rest. If the stream is
-// deleted meanwhile, the server finds its own files missing, and the node must start again.
-func end(ctx context.Context, c *control.Client, subject string) {
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), chunkTimeout)
-	defer cancel()
-	_ = send(ctx, c, &nats.Msg{Subject: subject}, nil) // after an error the server gives up by itself
-}
-
-func upload(ctx context.Context, c *control.Client, subject string, data io.Reader, progress func(copied int64)) error {
-	buf := make([]byte, min(maxChunkSize, c.Conn().MaxPayload()))
-	start, size := time.Now(), minChunkSize
-	for copied := int64(0); ; {
-		n, err := io.ReadAtLeast(data, buf[:min(size, len(buf))], 1)
-		if err != nil && err != io.EOF { //nolint:errorlint // a wrapped EOF is a copy that is cut short
-			return err
-		}
-		chunk, sent := &nats.Msg{Subject: subject, Data: buf[:n]}, time.Now()
-		err = send(ctx, c, chunk, nil)
-		for copied == 0 && errors.Is(err, nats.ErrNoResponders) && time.Since(start) < chunkTimeout &&
-			await.Sleep(ctx, pollInterval) { // the connected node does not know the subject yet, so no node has the chunk
-			err = send(ctx, c, chunk, nil)
-		}
-		if copied > 0 && errors.Is(err, nats.ErrNoResponders) {
-			return fmt.Errorf("the node has stopped, or has given up after %v without progress: %w", chunkTimeout, err)
-		}
-		if err != nil || n == 0 { // an empty chunk is the end
-			return err
-		}
-		copied, size = copied+int64(n), nextChunkSize(size, time.Since(sent))
-		progress(copied)
-	}
-}
