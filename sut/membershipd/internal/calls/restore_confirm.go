@@ -43,10 +43,6 @@ const (
 	// followerGrace is how long to wait for the remaining responsive followers once a majority has
 	// caught up. It is also how long a follower may be silent and still count as connected.
 	followerGrace = 2 * time.Second
-	// fileCatchUpTimeout limits the wait for the followers of a file-backed stream, because many
-	// clients time out after five seconds. Such a stream already survives a crash, but depends on the
-	// receiving node's disk until the followers have caught up.
-	fileCatchUpTimeout = 3 * time.Second
 )
 
 var (
@@ -170,8 +166,10 @@ func (m *assignmentMonitor) localProgress(name streamName) replicaProgress {
 
 // awaitReplicas waits until a majority of the replicas have the messages and the consumers, so that
 // the stream survives the loss of this node. It then waits briefly for the other replicas, because a
-// node that learns of a consumer from a meta snapshot does not get the consumer's state. For a
-// file-backed stream, it stops waiting and reports success after fileCatchUpTimeout.
+// node that learns of a consumer from a meta snapshot does not get the consumer's state.
+//
+// Copying a large stream takes long, and has no deadline while it makes progress. The nats command waits an hour for
+// this response. A client that gives up earlier knows that the outcome is unknown, which a success would hide.
 func (r receivedRestore) awaitReplicas() error {
 	js := r.assignments() // the server's view of the meta group
 	if r.node == nil || js == nil {
@@ -185,7 +183,6 @@ func (r receivedRestore) awaitReplicas() error {
 			followers = append(followers, &follower{id: p.ID})
 		}
 	}
-	began := time.Now()
 	majorityMissingAt := time.Now() // the last poll at which no majority had caught up
 	return r.retryWhileProgressing(func() (progress uint64, _ error) {
 		var requests sync.WaitGroup
@@ -198,11 +195,6 @@ func (r receivedRestore) awaitReplicas() error {
 		if caughtUp <= replicas/2 {
 			majorityMissingAt = time.Now()
 		} else if stillCopying == 0 || time.Since(majorityMissingAt) > followerGrace {
-			return 0, nil
-		}
-		if fileBacked := r.stream.blocks != nil; fileBacked && time.Since(began) > fileCatchUpTimeout {
-			r.log.Warn("a restored stream needs this node until other replicas have copied it", "account", r.name.Account,
-				"stream", r.name.Stream)
 			return 0, nil
 		}
 		return progress, fmt.Errorf("only %d of %d replicas have copied the backup", caughtUp, replicas)

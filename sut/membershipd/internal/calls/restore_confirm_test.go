@@ -2,7 +2,9 @@ package calls_test
 
 import (
 	"fmt"
+	"sync/atomic"
 	"testing"
+	"time"
 
 	"github.com/nats-io/nats-server/v2/server"
 
@@ -39,10 +41,41 @@ func TestARestoreSucceedsOnceItIsDurable(t *testing.T) {
 		}
 	}
 	newCluster(t, true).all(map[string]func(*cluster, string){
-		"files":  restoredOn(1, ""),
+		"files":  restoredOn(2, ""),
 		"memory": restoredOn(2, `,"storage":"memory"`),
 		"single": restoredOn(1, `,"num_replicas":1`),
 	})
+}
+
+// The followers store the entry that announces the backup, but copy no message until they apply that entry.
+func TestARestoreIsNotConfirmedWithOneCopy(t *testing.T) {
+	const name, followersPause = "slow", 4 * time.Second
+	c := newCluster(t, true)
+	chunks := c.backup(name, "")
+	subject := c.restore(name, "", chunks[:len(chunks)-1])
+	var followers []server.RaftNode
+	for _, srv := range c.servers {
+		c.until("the node has joined the stream's group", func() bool {
+			assigned, node := c.assignment(srv, name)
+			if node != nil && assigned.Preferred != srv.NodeName() {
+				c.check(node.PauseApply())
+				followers = append(followers, node)
+			}
+			return node != nil
+		})
+	}
+	var resumed atomic.Bool
+	resume := time.AfterFunc(followersPause, func() {
+		resumed.Store(true)
+		for _, node := range followers {
+			node.ResumeApply()
+		}
+	})
+	defer resume.Stop()
+	c.check(c.upload(subject, nil))
+	if !resumed.Load() {
+		t.Error("the restore is confirmed while only the receiving node has the messages")
+	}
 }
 
 func TestADroppedCatchUpOfARestoreIsRepeated(t *testing.T) {
