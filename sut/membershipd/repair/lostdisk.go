@@ -7,16 +7,13 @@ import (
 	"slices"
 	"time"
 
+	"github.com/unibus/unibus/sut/membershipd/internal/seam"
 	"github.com/unibus/unibus/sut/membershipd/streams"
 	"github.com/unibus/unibus/sut/store"
 )
 
-const (
-	// replicatedWithin is how long a node with an empty disk waits. Another node may be gone for good.
-	replicatedWithin = time.Minute
-	// firstPatience is short because the first question may leave before the routes are there.
-	firstPatience = 100 * time.Millisecond
-)
+// firstPatience is short because the first question may leave before the routes are there.
+const firstPatience = 100 * time.Millisecond
 
 // raftLogs is a node's answer about all its Raft logs.
 type raftLogs struct {
@@ -29,6 +26,10 @@ type raftLogs struct {
 // The node may have acknowledged entries that only one other node has now. nats-server counts its votes
 // again as soon as it has got any entry back. It could then elect a node that lacks the entries, and that
 // leader would delete them everywhere. So it waits until the other nodes have caught up with each other.
+//
+// The wait has no timeout, because time does not show where those entries are. While another node of a group of three
+// is down, the group could not elect a leader with this node's empty log anyway. The operator ends the wait for a node
+// that is gone for good by removing that node, or with [PolicySalvage].
 func (g *Guard) WaitUntilReplicated(ctx context.Context, connect streams.Connector) (bool, error) {
 	if g.cfg.Policy == PolicySalvage {
 		return true, nil
@@ -37,11 +38,11 @@ func (g *Guard) WaitUntilReplicated(ctx context.Context, connect streams.Connect
 	defer peers.close()
 	defer g.SetReason("")
 	var goal map[string]store.Position
-	giveUp := time.Now().Add(replicatedWithin)
 	for patience := firstPatience; ctx.Err() == nil; patience = min(2*patience, askWithin) {
 		round, cancel := context.WithTimeout(ctx, patience)
 		said, err := peers.ask(round, question{AllLogs: true}, g.isNewTo)
-		why := fmt.Sprintf("%d of %d other nodes answer", len(said), peers.size-1)
+		why := fmt.Sprintf("%d of %d other nodes answer; start the others, or remove those that are gone for good",
+			len(said), peers.size-1)
 		if len(said) >= peers.size-1 {
 			if goal == nil {
 				goal = longest(said)
@@ -55,10 +56,6 @@ func (g *Guard) WaitUntilReplicated(ctx context.Context, connect streams.Connect
 		g.SetReason("this node's disk is empty, and its votes could lose acknowledged writes: " + why)
 		<-round.Done()
 		cancel()
-		if time.Now().After(giveUp) {
-			g.log.Warn("this node starts on an empty disk, although its votes could lose acknowledged writes", "why", why)
-			return true, nil
-		}
 	}
 	return false, nil
 }
@@ -100,10 +97,33 @@ func (g *Guard) raftLogs(ctx context.Context) raftLogs {
 	all := raftLogs{Ends: map[string]store.Position{}}
 	all.Members, _, _ = store.Peers(g.cfg.DataDir)
 	logs, _ := g.logs()
+	assigned := g.assignedGroups()
 	for _, l := range logs {
+		// A crash can leave the log of a removed replica behind. It would never catch up.
+		if assigned != nil && !assigned[l.Name] {
+			continue
+		}
 		if end, err := l.End(ctx); err == nil && end.Index > 0 {
 			all.Ends[l.Name] = end
 		}
 	}
 	return all
+}
+
+// assignedGroups returns the names of the Raft groups that this node belongs to. It returns nil unless the node is
+// ready, and so knows the current assignments.
+func (g *Guard) assignedGroups() map[string]bool {
+	srv := g.server.Load()
+	if srv == nil || !g.cfg.Ready() {
+		return nil
+	}
+	js := seam.JetStreamOf(srv)
+	if js == nil { // the server is stopping
+		return nil
+	}
+	groups := map[string]bool{streams.MetaGroup: true}
+	for _, a := range js.Assets() {
+		groups[a.Group] = slices.Contains(a.Peers, g.peerID)
+	}
+	return groups
 }

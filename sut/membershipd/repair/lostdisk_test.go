@@ -1,15 +1,20 @@
 package repair_test
 
 import (
+	"context"
 	"encoding/binary"
 	"log/slog"
 	"os"
 	"path/filepath"
 	"testing"
+	"testing/synctest"
+	"time"
 
+	"github.com/nats-io/nats-server/v2/server"
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
+	"github.com/unibus/unibus/sut/membershipd/internal/servertest"
 	"github.com/unibus/unibus/sut/membershipd/repair"
 	"github.com/unibus/unibus/sut/store"
 )
@@ -70,4 +75,22 @@ func TestEmptyDiskThatDoesNotWait(t *testing.T) {
 	n.await(newMember)
 	_, salvage := n.startEmpty("n1", repair.PolicySalvage)
 	n.await(salvage)
+}
+
+func TestAnEmptyDiskWaitsForAsLongAsANodeIsSilent(t *testing.T) {
+	t.Parallel()
+	dir := t.TempDir()
+	synctest.Test(t, func(t *testing.T) {
+		hub := servertest.Start(t, &server.Options{DontListen: true})
+		nc, err := nats.Connect("", nats.InProcessServer(hub))
+		must(t, err)
+		g := repair.New(repair.Config{Name: "n1", DataDir: dir, Policy: repair.PolicyRepair,
+			ClusterSize: func() int { return 3 }}, slog.New(slog.DiscardHandler))
+		ctx, cancel := context.WithTimeout(t.Context(), time.Hour)
+		defer cancel()
+		started, err := g.WaitUntilReplicated(ctx, func() (*nats.Conn, func(), error) { return nc, nc.Close, nil })
+		if started || err != nil {
+			t.Errorf("the wait returns %v, %v although no other node has answered", started, err)
+		}
+	})
 }
