@@ -217,7 +217,7 @@ func setJetStream(o *server.Options, c Config) error {
 func (c Config) embedding(o *server.Options, guard *repair.Guard, log *slog.Logger) embedded.Config {
 	return embedded.Config{
 		DataDir: c.DataDir, Keys: c.Encryption.keys(), Options: o, CampaignAfterProbation: !c.FastFailover,
-		RepairGuard: guard, Log: log,
+		GiveUpProbation: c.OnCorruption == repair.PolicySalvage, RepairGuard: guard, Log: log,
 		ConvertEncryption: func(ctx context.Context) error { return c.Encryption.reencryptStore(ctx, c.DataDir, guard, log) },
 	}
 }

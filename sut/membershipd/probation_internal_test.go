@@ -157,6 +157,12 @@ func TestALossDoesNotSpread(t *testing.T) {
 		queues[i].fill(35)
 		queues[i].awaitEqual()
 	}
+	unread := newComparedStream(t, c, jetstream.StreamConfig{Name: "unread", MaxBytes: smallBlocks})
+	unread.fill(35)
+	unread.awaitEqual()
+	servertest.RetryUntil(t, "the consumer is deleted", func(ctx context.Context) bool {
+		return errors.Is(unread.js.DeleteConsumer(ctx, "unread", "c"), jetstream.ErrConsumerNotFound)
+	})
 	c.stop(0)
 	s.fill(38)
 	s.request("MSG.DELETE", `{"seq":2}`)
@@ -164,7 +170,7 @@ func TestALossDoesNotSpread(t *testing.T) {
 	want := seqset.Range(1, 39).Without(seqset.Range(2, 2))
 	s.awaitHeld(want, 1, 2)
 	c.stopAll()
-	for _, s := range append(queues[:], s) {
+	for _, s := range append(queues[:], s, unread) {
 		s.loseBlock(2, 1, 2)
 	}
 	for range 2 { // a stop takes a snapshot
@@ -176,18 +182,22 @@ func TestALossDoesNotSpread(t *testing.T) {
 		s.fill(s.sent + 1)
 		want.Add(uint64(s.sent), uint64(s.sent))
 	}
-	for _, q := range queues {
+	for _, q := range append(queues[:], s) {
 		untilTrue(t, "the consumers wait for n1", func() bool {
 			return strings.Contains(q.in(q.status(1).Differ), "consumers wait") && q.in(q.status(2).Differ) != "" &&
 				q.member(1, "c").Node.IsObserver()
 		})
 	}
+	untilTrue(t, "a stream without consumers serves", func() bool {
+		return !c.nodes[1].server.Probation.Holds(unread.member(1, "").StreamReplica())
+	})
 	s.must(queues[1].resolve("n2"))
 	untilTrue(t, "the consumer goes on", func() bool { return !queues[1].member(1, "c").Node.Leaderless() })
 	c.start(0)
 	s.connect(0)
 	s.awaitHeld(want, 1, 2, 0)
 	queues[0].awaitHeld(seqset.Range(1, 35), 1, 2, 0)
+	untilTrue(t, "the consumer goes on", func() bool { return !s.member(1, "c").Node.Leaderless() })
 }
 
 func (s *comparedStream) answersDirect(ctx context.Context) bool {

@@ -112,6 +112,8 @@ func (s *storage) compareReplicas(ctx context.Context, tasks *supervisor.Group, 
 	if s.cfg.OnCorruption == repair.PolicyIgnore || seededLoss {
 		return nil
 	}
+	// The note about a wrong clock is still there if the start could not get the expired messages back.
+	clockWasWrong, err := s.clocks.WasWrong()
 	c := compare.New(compare.Config{
 		Server: srv.NATS, SysConn: sys, Log: s.log, DataDir: s.cfg.DataDir, Keys: s.cfg.Encryption.keys(),
 		// With the policy "halt", a replica that differs is reported but not resynced.
@@ -120,7 +122,7 @@ func (s *storage) compareReplicas(ctx context.Context, tasks *supervisor.Group, 
 		VerifyStream:    func(account, stream string) error { return s.guard.VerifyStream(ctx, account, stream) },
 		Leadership:      srv.Leadership,
 		AbsenceRecordOf: srv.LogReplay.Absences, OnEmptied: srv.LogReplay.ResetSourcePositions,
-		Probation: srv.Probation, QuarantineDir: srv.QuarantineDir,
+		Probation: srv.Probation, QuarantineDir: srv.QuarantineDir, MayHaveExpiredEarly: clockWasWrong || err != nil,
 	})
 	tasks.GoOrFail("comparison of replicas", c.Run)
 	return c

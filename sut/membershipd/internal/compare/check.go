@@ -168,7 +168,7 @@ func (c *Comparer) checkOnce(ctx context.Context, r *replica) (*round, error) {
 // sequences outvoted. It returns the second round, and the sequences at which both rounds outvoted the replica.
 func (c *Comparer) confirmDifference(ctx context.Context, r *replica, first *round,
 	outvoted seqset.Set) (second *round, confirmed seqset.Set, err error) {
-	// The peers do respond, so a probation must use its longer timeout and wait for the confirmation.
+	// The peers do respond, so a probation must wait for the confirmation.
 	if r.isStream() {
 		c.Probation.ReportComparison(r.StreamReplica(), time.Now(), probation.Pending)
 	}

@@ -54,6 +54,8 @@ type Config struct {
 	Rate             int64         // bytes per second that the content scan may read; 0 disables the scan
 	FullScanInterval time.Duration // between two full passes of the content scan
 
+	// MayHaveExpiredEarly says that a wrong clock may have removed messages from this node before it started.
+	MayHaveExpiredEarly bool
 	// PeersUp reports which other nodes are reachable, by node name.
 	PeersUp func() map[string]bool
 	// VerifyAhead returns the last sequence up to which the server can read a stream, starting at seq, without

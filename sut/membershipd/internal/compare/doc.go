@@ -37,8 +37,8 @@
 // A replica can serve while it lacks messages, and a consumer that skips a message then does not go back:
 //
 //   - A running replica serves until a check finds the difference.
-//   - Two replicas with the same loss serve while the third is down, except in a work queue or an interest stream.
-//   - A replica serves when its probation times out, even if it knows that it has lost messages.
+//   - Two replicas with the same loss serve while the third is down, unless they can prove the loss and a durable
+//     consumer has yet to process the messages.
 //   - A scale-down to one replica verifies the stream leader. If another replica takes the lead before the scale-down
 //     ends, that replica stays, although its verification was not awaited.
 //

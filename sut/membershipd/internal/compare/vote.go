@@ -71,7 +71,7 @@ const (
 func (a ambiguity) String() string {
 	switch a {
 	case awaitingReplica:
-		return "only a replica that is away may have these jobs, so the consumers wait for it"
+		return "only a replica that is away may have these messages, so the consumers wait for it"
 	case twoHistories:
 		return "the stream has two histories"
 	}

@@ -34,6 +34,7 @@ type Config struct {
 	Options                *server.Options
 	SingleNode             bool // the cluster has no other node
 	CampaignAfterProbation bool // a consumer whose probation ends campaigns without waiting for its election timer
+	GiveUpProbation        bool // a replica that cannot be compared serves although it may lack messages
 	Log                    *slog.Logger
 	Events                 *seam.Events      // from NewEvents; Open adds the hooks that concern the store
 	RepairGuard            *repair.Guard     // verifies and repairs the store's files

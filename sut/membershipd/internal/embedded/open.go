@@ -87,7 +87,7 @@ func (s *Server) installGuards(serverCtx context.Context, workarounds *workaroun
 	// BeforeApply is a closure because s.LogReplay is set only later, by installOpenHooks.
 	s.Probation = probation.New(probation.Config{Server: s.NATS, Log: cfg.Log, Leadership: s.Leadership,
 		OnRelease: cfg.OnProbationEnd, StartsAlone: cfg.SingleNode, CampaignOnRelease: cfg.CampaignAfterProbation,
-		Workarounds: workarounds,
+		Workarounds: workarounds, MayGiveUp: cfg.GiveUpProbation,
 		BeforeApply: func(m seam.Machine) { s.LogReplay.BeforeApply(m) }})
 	s.Probation.Attach(cfg.Events)
 	if err := s.installOpenHooks(serverCtx, crashed); err != nil {

@@ -107,7 +107,7 @@ func (mgr *Manager) OnMisorderedUpdate(account string, localReplica seam.Machine
 	}
 	r, _ := mgr.beginProbation(account, localReplica)
 	// restart demands a new comparison. It fails if the probation is already ending; then wait, and begin a new one.
-	for !r.restart() {
+	for r.missedUpdate.Store(true); !r.restart(); r.missedUpdate.Store(true) {
 		<-r.done
 		r, _ = mgr.beginProbation(account, localReplica)
 	}

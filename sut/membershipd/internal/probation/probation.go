@@ -10,7 +10,7 @@
 //     outdated configuration could remove messages (start.go).
 //  2. It catches up with its stream leader.
 //  3. Package compare checks it against its peers, and reports a Result (replica.go): Agrees, Differs, or
-//     Unanswered if too few replicas took part. Until then, the Result is Pending.
+//     Unanswered if too few replicas took part and the replica has no sign of a loss. Until then, the Result is Pending.
 //  4. Once it agrees, it is released: overdue messages expire, and it serves again.
 //
 // Until then, its consumers do not campaign (consumers.go). It is usually also suspended: it expires no messages,
@@ -18,8 +18,12 @@
 // or applies new limits out of order (contact.go).
 //
 // Probation must not cause an outage. A replica on probation votes, stores log entries and may lead its stream, so
-// replicas that return together form a quorum. The waits for the configuration and for a comparison have timeouts.
-// Only a replica that is known to differ stays on probation indefinitely, until it is resynced or removed.
+// replicas that return together form a quorum, and can be compared with each other.
+//
+// A probation ends only on evidence, because a consumer that skips a message never goes back. The best evidence is a
+// comparison. If no peer can be compared at the moment, for example because the only other running replica is still
+// catching up, the replica's own record may show that it lacks no message. A replica with neither kind of evidence
+// stays on probation and keeps its node unhealthy, unless the operator has chosen Config.MayGiveUp.
 //
 // # Limits
 //
@@ -60,11 +64,11 @@ const (
 	// configTimeout is how long to wait for a meta leader. A stream can have a quorum while the meta group has none,
 	// and then goes on with the configuration that it has.
 	configTimeout = 10 * time.Second
-	// A replica that has caught up serves without a comparison after unansweredTimeout if the result is Unanswered,
-	// and after compareTimeout if it is Pending. Comparisons queue up, so both timeouts restart whenever
-	// Manager.awaitingVerdict reaches a new low.
+	// unansweredTimeout is how long a replica that has caught up and has no sign of a loss waits for a comparison.
 	unansweredTimeout = 3 * time.Second
-	compareTimeout    = 30 * time.Second
+	// overdueAfter is how long any other replica waits before the node names it as overdue. Comparisons queue up, so
+	// both times restart whenever Manager.awaitingVerdict reaches a new low.
+	overdueAfter = 30 * time.Second
 
 	// The range of the interval at which Run polls the replicas on probation.
 	minPollInterval = 5 * time.Millisecond
@@ -78,6 +82,7 @@ type Config struct {
 	Server            *server.Server // must not have started yet
 	StartsAlone       bool           // the node starts as the only one, so it cannot have missed anything
 	CampaignOnRelease bool           // a released consumer campaigns without waiting for its election timer
+	MayGiveUp         bool           // an overdue replica serves although it may lack messages
 	Log               *slog.Logger
 	Workarounds       *workaround.Set   // can turn probation off, and counts its uses
 	Leadership        *leadership.Owner // keeps replicas from leading and serving
@@ -102,7 +107,7 @@ type Manager struct {
 	requestComparison atomic.Pointer[func(group string) bool] // see SetCompareFunc
 	contact           contact
 	// awaitingVerdict counts the probations that have had neither Agrees nor Differs. A decrease shows that the queue
-	// of comparisons is moving. Probations that timed out stay in the count, because giving up is not progress.
+	// of comparisons is moving. Probations that ended without a verdict stay in the count.
 	awaitingVerdict atomic.Int64
 
 	mu          sync.Mutex                // never held while calling the server
@@ -252,14 +257,24 @@ func (mgr *Manager) find(m seam.Machine) *replica {
 // Holds reports whether a stream replica is on probation.
 func (mgr *Manager) Holds(m seam.Machine) bool { return mgr.find(m) != nil }
 
-// Amend keeps an otherwise healthy node unhealthy while a replica awaits its comparison. Package compare reports the
-// replicas that differ.
+// MissedUpdate reports whether a stream replica is on probation because it has applied new limits out of order.
+func (mgr *Manager) MissedUpdate(m seam.Machine) bool {
+	r := mgr.find(m)
+	return r != nil && r.missedUpdate.Load()
+}
+
+// Amend keeps an otherwise healthy node unhealthy while a replica awaits its comparison, and names the replicas that
+// are overdue. Package compare reports the replicas that differ.
 func (mgr *Manager) Amend(d *health.Data) {
-	if d.Behind.Count+d.Leaderless.Count > 0 { // the node is unhealthy already
-		return
+	waiting := slices.DeleteFunc(mgr.replicasOnProbation(), func(r *replica) bool { return r.result() == Differs })
+	slices.SortFunc(waiting, func(a, b *replica) int { return cmp.Compare(a.asset.Stream, b.asset.Stream) })
+	d.Behind.First = slices.Clip(d.Behind.First) // the caller shares the array
+	for _, r := range waiting {
+		if r.overdue.Load() {
+			d.Behind.Add(func() string { return r.asset.Name() + ": " + overdueReason })
+		}
 	}
-	if slices.ContainsFunc(mgr.replicasOnProbation(), func(r *replica) bool { return r.result() != Differs }) {
-		d.Behind.First = nil
+	if d.Behind.Count+d.Leaderless.Count == 0 && len(waiting) > 0 {
 		d.Behind.Add(func() string { return "this node's replicas are being compared with the others" })
 	}
 }

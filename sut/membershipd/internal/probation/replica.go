@@ -21,25 +21,29 @@ import (
 //
 //	startedAt             the probation begins, and the replica is suspended
 //	applying, mayApply    the node has the current configuration, so the replica may apply its log
-//	caughtUpAt            the replica has caught up; the timeouts for a comparison run from here
+//	caughtUpAt            the replica has caught up; the wait for a comparison runs from here
 //	requestedAt           it asks for a comparison, repeatedly
 //	latestResult          a comparison agrees
 //	ending                Run decides to end the probation, which can then no longer be restarted
 //	released, done        the holds are lifted
 //
-// Two of the waits have timeouts. Without a meta leader, the replica goes on with the configuration that it has after
-// configTimeout. If no comparison reaches a verdict, it serves without one; see [Result].
+// Without a meta leader, the replica goes on with the configuration that it has after configTimeout. It still needs
+// its comparison, which finds any message that an outdated configuration has removed.
 
 // A Result is the outcome of comparing a replica with its peers. Agrees and Differs are verdicts.
 type Result int32
 
 // The results of a comparison.
 const (
-	Pending    Result = iota // no result yet; the probation ends after compareTimeout
-	Unanswered               // too few replicas took part; the probation ends after unansweredTimeout
-	Differs                  // another replica is better, or may be; the probation has no timeout
+	Pending    Result = iota // no result yet, or the replica may lack messages; the probation goes on
+	Unanswered               // no verdict, and no sign of a loss; the probation ends after unansweredTimeout
+	Differs                  // another replica is better, or may be; the probation goes on
 	Agrees                   // the probation ends
 )
+
+// overdueReason says why a replica is still on probation after overdueAfter.
+const overdueReason = "may lack messages, and serves no reads until it has been compared with another replica; " +
+	"start the stream's other nodes, or let them catch up"
 
 // A replica is a stream replica on probation.
 type replica struct {
@@ -52,6 +56,8 @@ type replica struct {
 	mayApply     chan struct{} // closed when it may apply its log
 	done         chan struct{} // closed when the probation has ended
 	latestResult atomic.Int32  // a Result
+	missedUpdate atomic.Bool   // see Manager.MissedUpdate
+	overdue      atomic.Bool   // it has waited for longer than overdueAfter
 	firstVerdict sync.Once     // decrements Manager.awaitingVerdict
 
 	// Only the Run goroutine uses these fields.
@@ -224,8 +230,8 @@ func (r *replica) knowsNextWrite(raftLog seam.ReplicaStatus, meta *metaView) boo
 	return expectsNoWrite || time.Since(meta.configCurrentAt) > 2*seam.HeartbeatInterval
 }
 
-// mayServe reports whether a replica that has caught up may serve, because it agrees with its peers or has waited
-// too long. Otherwise it requests a comparison, at growing intervals.
+// mayServe reports whether a replica that has caught up may serve, which depends on its [Result].
+// Otherwise it requests a comparison, at growing intervals.
 func (mgr *Manager) mayServe(r *replica, group string, stalled time.Duration) bool {
 	result := r.result()
 	// Ask again after a quarter of the time waited so far, up to a limit.
@@ -240,13 +246,19 @@ func (mgr *Manager) mayServe(r *replica, group string, stalled time.Duration) bo
 			r.expiry.Resume()
 		}
 		return false
-	case result == Unanswered && stalled > unansweredTimeout, stalled > compareTimeout:
-		mgr.Log.Info("a replica serves without a comparison: the others do not answer", "account", r.asset.Account,
+	case result == Unanswered && stalled > unansweredTimeout:
+		mgr.Log.Info("a replica without a sign of a loss serves, although not all others have answered",
+			"account", r.asset.Account, "stream", r.asset.Stream)
+		return true
+	case stalled > overdueAfter && mgr.MayGiveUp:
+		mgr.Log.Warn("a replica serves without a comparison, although it may lack messages", "account", r.asset.Account,
 			"stream", r.asset.Stream)
 		return true
+	case stalled > overdueAfter && !r.overdue.Swap(true):
+		mgr.Log.Error("a replica "+overdueReason, "account", r.asset.Account, "stream", r.asset.Stream)
 	case r.requestedAt.Before(r.caughtUpAt) || time.Since(r.requestedAt) > requestInterval:
 		r.requestedAt = time.Now()
-		// If no comparison will come, use the shorter timeout.
+		// The replica has no peer, or this node compares no replicas. There is nothing to wait for.
 		if ask := mgr.requestComparison.Load(); ask == nil || !(*ask)(group) {
 			r.latestResult.CompareAndSwap(int32(Pending), int32(Unanswered))
 		}
