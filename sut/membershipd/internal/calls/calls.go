@@ -143,7 +143,7 @@ func (g *Guard) Start(ctx context.Context, tasks *sync.WaitGroup, sys *nats.Conn
 	m := &assignmentMonitor{Guard: g, js: assigner, raft: raft, sys: sys, self: g.srv.NodeName()}
 	tasks.Go(func() { m.run(ctx, nodeHealthy) })
 	tasks.Go(func() { g.tickStreams(ctx, assigner) })
-	return errors.Join(m.subscribe(), (&admission{Guard: g, js: assigner}).intercept())
+	return errors.Join(m.subscribe(), (&admission{Guard: g, js: assigner}).intercept(), m.placeListings(ctx))
 }
 
 // tickStreams does the periodic work for each local stream, until ctx is done.

@@ -93,14 +93,13 @@ func (f *readForwarder) listen() {
 
 // divert takes over a request that a local replica may not answer at once. It does not block.
 func (f *readForwarder) divert(name streamName, replica seam.Machine, get seam.DirectGet) {
-	size := int64(requestOverhead + len(get.Subject) + len(get.Reply) + len(get.Body))
-	if f.heldBytes.Add(size) > maxHeldBytes {
-		f.heldBytes.Add(-size)
+	release, ok := f.reserve(len(get.Subject) + len(get.Reply) + len(get.Body))
+	if !ok {
 		replica.RefuseDirectGet(get)
 		return
 	}
 	go func() {
-		defer f.heldBytes.Add(-size)
+		defer release()
 		began := time.Now()
 		deadline := began.Add(leaderWait)
 		attempt := func() bool {
@@ -117,6 +116,18 @@ func (f *readForwarder) divert(name streamName, replica seam.Machine, get seam.D
 			replica.RefuseDirectGet(get)
 		}
 	}()
+}
+
+// reserve counts a request of the given size against maxHeldBytes until release is called. It returns false if the
+// request does not fit.
+func (f *readForwarder) reserve(requestBytes int) (release func(), ok bool) {
+	size := int64(requestOverhead + requestBytes)
+	release = func() { f.heldBytes.Add(-size) }
+	if f.heldBytes.Add(size) > maxHeldBytes {
+		release()
+		return nil, false
+	}
+	return release, true
 }
 
 // tryToAnswer makes one attempt to have a request answered, and reports whether it succeeded.

@@ -17,7 +17,7 @@
 //	assignments.go     every few ticks for each assignment in the cluster
 //
 // space.go uses the same mechanisms to keep writes out of a node's reserve of disk space, replica_count.go to
-// replicate streams by default, and direct_gets.go to let only a stream's leader answer direct gets.
+// replicate streams by default, and direct_gets.go and listings.go to leave reads to a stream's leader.
 //
 // # Rules
 //
