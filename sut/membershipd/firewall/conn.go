@@ -46,6 +46,7 @@ type Conn struct {
 	handshaken atomic.Bool
 	writes     atomic.Uint64
 	uploads    uploadWindow
+	order      publishOrder
 
 	limits  Limits
 	log     *slog.Logger                                // nil without a listener: then Read only returns a refusal
@@ -58,6 +59,7 @@ type Conn struct {
 	r, ok, next, w int
 	insert         []byte
 	skip           int    // payload bytes that are still to come and need no check
+	discard        int    // payload bytes that are still to come and that the server must not get
 	need           int    // bytes that the next message takes up, if it must be checked as a whole
 	login          bool   // CONNECT is on its way: the server must decide before anything else passes
 	short          int    // small reads in a row
@@ -208,7 +210,7 @@ func (c *Conn) Read(p []byte) (n int, err error) {
 		case err != nil:
 			return 0, c.refuse(err)
 		case c.next == c.w && c.skip >= maxBuffer: // a long payload needs no second copy
-			n, err := c.Conn.Read(p[:min(len(p), c.skip)])
+			n, err := c.Conn.Read(p[:min(len(p), c.skip-1)]) // check must see the last byte: see publishOrder.finish
 			c.skip -= n
 			return n, err
 		}

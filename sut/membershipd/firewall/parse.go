@@ -21,11 +21,16 @@ const (
 // check approves as much of buf[next:w] as it can. It stops at the end of what was read, at a
 // message that insert replaces, and behind CONNECT. held says that Read has bytes for the server.
 func (c *Conn) check(held bool) (err error) {
+	discarded := min(c.discard, c.w-c.next)
+	c.next, c.discard = c.next+discarded, c.discard-discarded
 	i, loggedIn := c.next, c.rules.Load() != nil
 	for c.need = 0; i < c.w && !c.login; {
 		if c.skip > 0 {
 			n := min(c.skip, c.w-i)
 			i, c.skip = i+n, c.skip-n
+			if c.order.unfinished != nil && c.skip == 0 {
+				c.order.finish(c.permitted())
+			}
 			continue
 		}
 		b := c.buf[i:c.w]
@@ -33,11 +38,11 @@ func (c *Conn) check(held bool) (err error) {
 			err = errNoLogin
 			break
 		}
-		if n := len(c.last); n > 0 && n <= len(b) && string(b[:n]) == string(c.last) {
+		if n := len(c.last); n > 0 && n <= len(b) && string(b[:n]) == string(c.last) && !c.order.tracking() {
 			i, c.skip = i+n, c.payload
 			continue
 		}
-		if line, payload := plainPublish(b); line > 0 && line <= c.limits.Line {
+		if line, payload := plainPublish(b); line > 0 && line <= c.limits.Line && !c.order.tracking() {
 			c.last, c.payload = append(c.last[:0], b[:line]...), payload
 			i, c.skip = i+line, payload
 			continue
@@ -47,7 +52,7 @@ func (c *Conn) check(held bool) (err error) {
 		if v, err = c.command(b); err != nil || v.size == 0 {
 			break
 		}
-		c.skip = v.skip
+		c.skip, c.discard = v.skip, v.discard
 		if v.insert != nil {
 			c.r, c.ok, c.insert, c.next = c.next, i, v.insert, i+v.size
 			return nil
@@ -109,9 +114,10 @@ func literal(subject []byte) bool {
 
 // verdict is what happens to a command. Its zero value means that more of it has to be read.
 type verdict struct {
-	size   int    // bytes of the command that were looked at
-	skip   int    // bytes behind them that pass unchecked: a payload
-	insert []byte // what nats-server gets instead of the first size bytes; nil for the bytes themselves
+	size    int    // bytes of the command that were looked at
+	skip    int    // bytes behind them that pass unchecked: a payload
+	discard int    // bytes behind them that nats-server does not get; needs insert
+	insert  []byte // what nats-server gets instead of the first size bytes; nil for the bytes themselves
 }
 
 // command decides about the command at the beginning of b. Like nats-server it takes verbs in any
@@ -225,6 +231,17 @@ func (c *Conn) publish(b, args []byte, line, sizes int) (verdict, error) {
 	rewritten, why := c.rewrite(rules, &m)
 	if why == "" && rules.isListRequest(m) {
 		return c.divertListRequest(rules, m, line+v.skip, len(b)), nil
+	}
+	if why == "" {
+		switch admission, err := c.order.admit(rules, m, c.ahead, line+v.skip <= len(b)); {
+		case admission == deferred:
+			return verdict{}, nil
+		case admission == answered:
+			if err != nil { // the node is starting or stopping
+				c.Drop() // the client fails its pending publishes and reconnects; after an -ERR it would give up
+			}
+			return verdict{size: line, discard: v.skip, insert: []byte(noCommand)}, nil
+		}
 	}
 	if rewritten {
 		v = verdict{size: line + inspected, skip: v.skip - inspected, insert: slices.Concat(m.headers, m.payload)}

@@ -29,6 +29,8 @@ type Rules struct {
 	// Streams is needed for an expected message id, and for a push consumer that delivers outside of
 	// Inboxes; nil refuses both.
 	Streams Streams
+	// Router is needed to keep the client's asynchronous publishes in order; nil leaves them to nats-server.
+	Router Router
 	// Owner is the user whom such a consumer names under OwnerKey, and a schedule under ScheduleOwnerHeader; "" for
 	// rights that never shrink.
 	Owner string

@@ -67,9 +67,9 @@ type Authenticator struct {
 	tokens      Tokens        // nil refuses them
 	outcome     func(ok bool) // counts clients that proved a key, or had a valid token
 	unsure      func() bool   // whether users are refused only because none are known yet
-	account     func(name string) (*server.Account, error)
-	streams     firewall.Streams // of the users' account
-	memory      *memory.Budget   // nil counts nothing
+	srv         *server.Server
+	catalog     *catalog       // of the users' account; nil if only the node itself logs in
+	memory      *memory.Budget // nil counts nothing
 }
 
 // Tokens returns the nkey of the user whom a token names, and when the token expires. It also
@@ -150,14 +150,17 @@ const admitTries = 5
 // an admitter.
 func (a *Authenticator) admitted(d directory, publicKey string, conn connection) bool {
 	noted, notes := d.(admitter)
-	conn.client.streams = a.streams
+	if a.catalog != nil {
+		conn.client.streams = a.catalog
+	}
 	for range admitTries {
 		g, ok := d.lookup(publicKey, conn)
 		if !ok {
 			return false
 		}
-		account, err := a.account(g.account)
+		account, err := a.srv.LookupAccount(g.account)
 		if err == nil {
+			conn.client.router = a.routerFor(conn.client, account)
 			err = conn.client.login(publicKey, account, g)
 		}
 		if err != nil {

@@ -20,6 +20,7 @@ type client struct {
 	until   time.Time      // when its token expires; zero for a key
 	binding access.Binding // the account of its token
 	streams firewall.Streams
+	router  firewall.Router
 }
 
 // login gives the rights to a client that is logging in.
@@ -43,7 +44,7 @@ func (c client) change(g grant) error {
 func (c client) permit(r firewall.Rules) {
 	if c.through != nil {
 		r.Everything = r.Everything || mutant.Planted == mutant.RepliesUnchecked
-		r.Streams = c.streams
+		r.Streams, r.Router = c.streams, c.router
 		c.through.Permit(r)
 	}
 }

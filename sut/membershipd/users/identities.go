@@ -27,7 +27,7 @@ func (d Identities) Authenticator(log *slog.Logger, outcome func(ok bool)) *Auth
 	known := userDirectory{plane: d.users, log: log}
 	return &Authenticator{log: log, outcome: outcome, unsure: d.users.unsure, people: known, sites: siteDirectory{known},
 		directories: []directory{internalDirectory{d.own}, staticDirectory{d.static}, known},
-		streams:     &d.users.catalog, memory: d.users.memory}
+		catalog:     &d.users.catalog, memory: d.users.memory}
 }
 
 // NewInternalAuthenticator authenticates only the node itself.
@@ -36,8 +36,8 @@ func NewInternalAuthenticator(own string, log *slog.Logger) *Authenticator {
 		directories: []directory{internalDirectory{own}}}
 }
 
-// Use takes the accounts from a server.
-func (a *Authenticator) Use(srv *server.Server) { a.account = srv.LookupAccount }
+// Use sets the server whose clients log in.
+func (a *Authenticator) Use(srv *server.Server) { a.srv = srv }
 
 // Identity is the owner of a key as the control API sees it.
 type Identity struct {

@@ -1,0 +1,67 @@
+package users
+
+import (
+	"encoding/json"
+
+	"github.com/nats-io/nats-server/v2/server"
+	"github.com/nats-io/nats.go"
+
+	"github.com/unibus/unibus/sut/membershipd/firewall"
+	"github.com/unibus/unibus/sut/membershipd/internal/seam"
+	"github.com/unibus/unibus/sut/membershipd/streams"
+)
+
+// router implements [firewall.Router] for one client of the users' account.
+type router struct {
+	srv     *server.Server
+	account *server.Account
+	options *server.ClientOpts // the server's own copy
+	catalog *catalog           // has the node's connection to the account
+}
+
+// routerFor returns a client's router, or nil if the client does not retry asynchronous publishes as nats.go does.
+func (a *Authenticator) routerFor(c client, account *server.Account) firewall.Router {
+	if c.through == nil || a.catalog == nil || account.Name != streams.AccountBus {
+		return nil
+	}
+	options := c.server.GetOpts()
+	if options.Lang != nats.LangString || !options.NoResponders {
+		return nil
+	}
+	return &router{srv: a.srv, account: account, options: options, catalog: a.catalog}
+}
+
+// HasInterest implements firewall.Router.
+func (r *router) HasInterest(subject string) bool { return r.account.SubscriptionInterest(subject) }
+
+// StreamOf implements firewall.Router.
+func (r *router) StreamOf(subject string) (name string, subjects []string) {
+	return seam.StreamCapturing(r.srv, r.account.Name, subject)
+}
+
+// MuteNoResponders implements firewall.Router. It needs no lock, because the server reads the option only in the
+// goroutine that reads the connection.
+func (r *router) MuteNoResponders(muted bool) { r.options.NoResponders = !muted }
+
+// NoResponders implements firewall.Router. nats.go cannot send a status line, but it stores a received status in the
+// header Status, and so treats that header alike.
+func (r *router) NoResponders(reply string) error {
+	return r.publish(&nats.Msg{Subject: reply, Header: nats.Header{"Status": {"503"}}})
+}
+
+// Refuse implements firewall.Router.
+func (r *router) Refuse(reply string, why *server.ApiError) error {
+	body, err := json.Marshal(server.JSPubAckResponse{Error: why})
+	if err != nil {
+		return err
+	}
+	return r.publish(&nats.Msg{Subject: reply, Data: body})
+}
+
+func (r *router) publish(m *nats.Msg) error {
+	js, err := r.catalog.client()
+	if err != nil {
+		return err
+	}
+	return js.NC.PublishMsg(m)
+}
