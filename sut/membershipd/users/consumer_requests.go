@@ -70,7 +70,8 @@ func (d Identities) GuardConsumers(srv *server.Server) error {
 		g.intercept(srv, server.JSApiConsumerCreateEx, g.checkCreate),
 		g.intercept(srv, server.JSApiDurableCreate, g.checkCreate),
 		g.intercept(srv, server.JSApiConsumerDelete, g.checkOwner),
-		g.intercept(srv, server.JSApiConsumerPause, checkPause))
+		g.intercept(srv, server.JSApiConsumerPause, checkPause),
+		seam.Intercept(srv, server.JSApiConsumerInfo, g.refuseBindingToAbandoned))
 }
 
 // intercept installs a check for an API subject whose wildcards begin with the stream's and the consumer's name.
