@@ -5,6 +5,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/nats-io/nats-server/v2/server"
 	"github.com/nats-io/nats.go"
 
 	"github.com/unibus/unibus/sut/membershipd/access"
@@ -20,16 +21,25 @@ func TestACutOffNodeServesUsersForALimitedTime(t *testing.T) {
 	c := newInProcess(t, func(m *Config) { m.AuthMaxStaleness = limit })
 	c.startAll()
 	ann := c.add(t, c.api(c.admin, 0), "ann", "member")
-	var open *nats.Conn
-	untilTrue(t, "the user logs in", func() bool {
-		var err error
-		reconnect := func(o *nats.Options) error {
-			o.AllowReconnect = true
-			return nil
+	bob := c.add(t, c.api(c.admin, 0), "bob", "member")
+	// connect logs in at the first node. The client gives up on a server after a few failed attempts.
+	connect := func(otherServers ...string) (nc *nats.Conn) {
+		untilTrue(t, "the user logs in", func() bool {
+			var err error
+			nc, err = c.login(ann, 0, nats.DontRandomize(), nats.MaxReconnects(10),
+				nats.ReconnectWait(10*time.Millisecond), func(o *nats.Options) error {
+					o.AllowReconnect = true
+					return nil
+				})
+			return err == nil
+		})
+		if err := nc.SetServerPool(append([]string{c.url(0)}, otherServers...)); err != nil {
+			t.Fatal(err)
 		}
-		open, err = c.login(ann, 0, reconnect, nats.ReconnectWait(10*time.Millisecond))
-		return err == nil
-	})
+		return nc
+	}
+	healthy := servertest.Start(t, &server.Options{Host: "127.0.0.1", Port: server.RANDOM_PORT, AlwaysEnableNonce: true})
+	open, moving := connect(), connect(healthy.ClientURL())
 	inbox, err := open.SubscribeSync(access.InboxByName("ann") + ".news")
 	if err != nil {
 		t.Fatal(err)
@@ -57,15 +67,22 @@ func TestACutOffNodeServesUsersForALimitedTime(t *testing.T) {
 	untilTrue(t, "the node's copy of the users is stale", func() bool { return c.nodes[0].status().Access.Stale })
 	untilTrue(t, "the user receives nothing", func() bool { return !receives() })
 	// After two authorization errors, nats.go would stop reconnecting for good.
-	if _, err := c.login(ann, 0); err == nil || errors.Is(err, nats.ErrAuthorization) {
+	if _, err := c.login(bob, 0); err == nil || errors.Is(err, nats.ErrAuthorization) {
 		t.Errorf("want a closed connection, got %v", err)
 	}
 	if _, err := c.login(c.admin, 0); err != nil {
 		t.Errorf("a static key: %v", err)
 	}
-	if !open.IsConnected() {
-		t.Fatal("the client has to reconnect, and may give up before the quorum is back")
-	}
+	untilTrue(t, "a client moves to a healthy node", func() bool { return moving.ConnectedServerId() == healthy.ID() })
+	untilTrue(t, "a client without another node keeps looking for one", func() bool {
+		if open.IsClosed() {
+			t.Fatal("the client has given up")
+		}
+		if receives() {
+			t.Fatal("a parked client receives messages")
+		}
+		return open.Stats().Reconnects >= 3 && open.IsConnected()
+	})
 
 	c.start(1)
 	untilTrue(t, "the user's subscription works again", receives)

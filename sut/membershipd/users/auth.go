@@ -28,6 +28,7 @@ type grant struct {
 	permissions *server.Permissions // nil for everything in the account
 	rules       firewall.Rules      // what nats-server does not check itself
 	rights                          // for a user: what the permissions derive from
+	parked      bool                // the connection only waits for the node to be current again; see stale.go
 }
 
 // directory is one source of identities.
@@ -268,8 +269,11 @@ type userDirectory struct {
 }
 
 // lookup implements directory.
-func (d userDirectory) lookup(publicKey string, _ connection) (grant, bool) {
+func (d userDirectory) lookup(publicKey string, conn connection) (grant, bool) {
 	login, err := d.plane.login(publicKey)
+	if errors.Is(err, errStale) {
+		return d.plane.parking.lookup(publicKey, conn.client)
+	}
 	if err != nil {
 		if !errors.Is(err, access.ErrUnknown) {
 			d.log.Debug("refuse a user", "error", err)
@@ -300,6 +304,10 @@ func (d siteDirectory) lookup(publicKey string, conn connection) (grant, bool) {
 
 // admit implements admitter.
 func (d userDirectory) admit(g grant, conn connection) bool {
+	if g.parked {
+		d.plane.parking.park(conn.id, session{g.rights, conn.client})
+		return true
+	}
 	if !conn.client.until.IsZero() {
 		u, _ := d.plane.index.User(g.name)
 		conn.client.binding = d.plane.Binding(u)

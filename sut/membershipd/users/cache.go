@@ -54,6 +54,7 @@ type Cache struct {
 	index    *access.Index
 	buckets  [access.NumBuckets]*bucketWatcher // nil until Watch
 	sessions *sessions
+	parking  *parking
 	memory   *memory.Budget
 
 	connections atomic.Pointer[Connections] // nil until the server runs
@@ -82,8 +83,6 @@ type Cache struct {
 	renewed uint64           // counts changes that only a later snapshot can save
 	tried   time.Time        // last attempt to save
 
-	suspendedSessions map[uint64]bool // by connection ID; nil unless the index is stale (stale.go)
-
 	store     *access.Store // used by Load, then by Persist
 	unwritten chan struct{} // wakes Persist
 
@@ -106,7 +105,7 @@ func New(c Config, log *slog.Logger) *Cache {
 		log: log, node: c.Node, enforce: c.Enforce, maxStale: c.MaxStaleness, limits: c.Limits, index: access.NewIndex(),
 		sessions: newSessions(), memory: memory.NewBudget(memory.AvailableBytes(), log),
 		store: access.NewStore(c.Dir), unwritten: make(chan struct{}, 1), applied: newAppliedRevisions(),
-		revoked: newRevocations(),
+		revoked: newRevocations(), parking: newParking(),
 	}
 }
 
@@ -540,7 +539,7 @@ func (p *Cache) Refresh(ctx context.Context, nc *nats.Conn) error {
 			return nil
 		case <-announce:
 			p.expire()
-			p.suspendSessionsIfStale()
+			p.moveClientsIfStale()
 			p.Announce(nc, access.Revisions{})
 		case <-sweep:
 			p.dropClosed(p.sessions.list())
@@ -555,13 +554,15 @@ func (p *Cache) expire() {
 	p.enact(p.index.Expire(time.Now()))
 }
 
-func (p *Cache) dropClosed(sessions map[uint64]session) {
+// isOpen reports whether the server still has a connection.
+func (p *Cache) isOpen(cid uint64) bool {
 	c := p.connections.Load()
-	if c == nil {
-		return
-	}
+	return c == nil || (*c).Open(cid)
+}
+
+func (p *Cache) dropClosed(sessions map[uint64]session) {
 	for cid := range sessions {
-		if !(*c).Open(cid) {
+		if !p.isOpen(cid) {
 			p.sessions.remove(cid)
 		}
 	}
