@@ -78,8 +78,8 @@ type Router interface {
 func (r *Rules) isAsyncPublish(m message) bool {
 	last := len(m.reply) - asyncTokenLen - 1
 	first := last - asyncTokenLen - 1
-	return first > 0 && m.reply[first] == '.' && m.reply[last] == '.' && mayBeStored(m.subject) &&
-		(r.Everything || r.owns(m.reply))
+	hasAsyncReply := first > 0 && m.reply[first] == '.' && m.reply[last] == '.'
+	return hasAsyncReply && mayBeStored(m.subject) && (r.Everything || r.owns(m.reply))
 }
 
 // mayBeStored is false for requests to JetStream, acks and responses.

@@ -1,15 +1,20 @@
 package users
 
 import (
+	"context"
 	"encoding/json"
+	"time"
 
 	"github.com/nats-io/nats-server/v2/server"
 	"github.com/nats-io/nats.go"
 
+	"github.com/unibus/unibus/sut/await"
 	"github.com/unibus/unibus/sut/membershipd/firewall"
 	"github.com/unibus/unibus/sut/membershipd/internal/seam"
 	"github.com/unibus/unibus/sut/membershipd/streams"
 )
+
+const startWait, startPoll = time.Second, 10 * time.Millisecond // see router.publish
 
 // router implements [firewall.Router] for one client of the users' account.
 type router struct {
@@ -58,8 +63,18 @@ func (r *router) Refuse(reply string, why *server.ApiError) error {
 	return r.publish(&nats.Msg{Subject: reply, Data: body})
 }
 
+// publish sends an answer through the node's own connection. A starting node accepts clients a moment before it has
+// that connection, so publish waits for it.
 func (r *router) publish(m *nats.Msg) error {
 	js, err := r.catalog.client()
+	if err != nil {
+		ctx, cancel := context.WithTimeout(context.Background(), startWait)
+		defer cancel()
+		await.Until(ctx, startPoll, func() bool {
+			js, err = r.catalog.client()
+			return err == nil
+		})
+	}
 	if err != nil {
 		return err
 	}

@@ -9,6 +9,9 @@ import (
 // StreamCapturing returns the name and the subjects of the account's stream that captures a subject, or "" if there is
 // none. It reads the assignments that this server has applied, so it needs neither a leader nor a local replica. The
 // caller must not modify the subjects.
+//
+// A server that is still replaying the meta group's log does not know all streams. It then returns the name "*", which
+// no stream can have, and all subjects.
 func StreamCapturing(srv *server.Server, account, subject string) (name string, subjects []string) {
 	j := JetStreamOf(srv)
 	if j == nil {
@@ -25,6 +28,9 @@ func StreamCapturing(srv *server.Server, account, subject string) (name string, 
 		if config := *saConfig.of(sa); config != nil && slices.ContainsFunc(config.Subjects, captures) {
 			return name, config.Subjects // the subjects of streams do not overlap
 		}
+	}
+	if *jsRecovering.of(j.js) {
+		return "*", []string{">"}
 	}
 	return "", nil
 }
