@@ -142,7 +142,7 @@ func (c *Conn) Write(p []byte) (int, error) {
 		if t == nil {
 			return c.Conn.Write(p)
 		}
-		t.denied = c.permitted().Denied
+		t.apply(c.permitted())
 		if _, err := c.Conn.Write(t.translate(p)); err != nil {
 			return 0, err // then nats-server closes the connection
 		}

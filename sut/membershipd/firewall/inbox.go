@@ -89,8 +89,9 @@ type translator struct {
 	skip int    // payload bytes that are still to come
 	line []byte // the beginning of a control line whose end is still to come
 
-	denied   []string // messages with these subjects are left out; see deliversDenied
-	dropping bool     // the payload that is still to come is left out
+	denied   []string                 // messages with these subjects are left out; see deliversDenied
+	withheld func(stream string) bool // so are the deliveries from these streams; may be nil
+	dropping bool                     // the payload that is still to come is left out
 
 	info func(line []byte) []byte // translates INFO; nil does not
 }
@@ -120,7 +121,7 @@ func (t *translator) translate(p []byte) []byte {
 		}
 		prefix, skip := t.message(line)
 		t.skip = skip
-		if t.dropping = skip > 0 && deliversDenied(t.denied, line); t.dropping {
+		if t.dropping = skip > 0 && t.leavesOut(line); t.dropping {
 			out = append(out, p[done:i]...)
 			i += end
 			done, t.line = i, t.line[:0]

@@ -36,6 +36,9 @@ type Rules struct {
 	Owner string
 	// Wait delays what follows the login; nil does not.
 	Wait func()
+	// Withheld is called before each write to the client. Unless it returns nil, the client gets no deliveries from the
+	// consumers of a stream for which the result is true. Withheld may be nil.
+	Withheld func() func(stream string) bool
 	// List answers requests for lists of streams, and for their names, in the place of nats-server; nil
 	// does not. reply is in one of Inboxes.
 	List func(subject, reply string, request []byte)

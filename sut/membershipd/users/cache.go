@@ -484,6 +484,7 @@ func (p *Cache) grantOf(key string, login access.Login) grant {
 		if !login.Admin {
 			g.rules.Denied, g.rules.Owner = login.Permissions.SubscribeDeny, login.Name
 			g.rules.Wait = func() { p.revoked.await(login.Name, login.Role) }
+			g.rules.Withheld = func() func(string) bool { return p.withheldStreams(login.Name, login.Role) }
 		}
 	}
 	g.rights = p.rightsOf(key, login)

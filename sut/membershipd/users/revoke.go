@@ -6,6 +6,7 @@ import (
 	"maps"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/nats-io/nats.go/jetstream"
@@ -33,7 +34,12 @@ const (
 //
 //	rights change -> connections closed -> other nodes did so, too -> consumers stopped -> commands pass
 //	                 |<------------- new connections log in, and their commands wait ------------>|
+//
+// Commands wait for at most holdLimit, so that one unavailable stream does not lock the user out of everything. A
+// revocation nevertheless stays open until a sweep has confirmed it; see withheldStreams.
 type revocations struct {
+	anyOpen atomic.Bool // open is not empty
+
 	mu   sync.Mutex
 	open []*revocation
 	kick chan struct{}
@@ -95,6 +101,7 @@ func (r *revocations) add(effects []access.Effect) {
 		v := &revocation{Effect: e, done: make(chan struct{})}
 		time.AfterFunc(holdLimit, v.release)
 		r.open = append(r.open, v)
+		r.anyOpen.Store(true)
 		select {
 		case r.kick <- struct{}{}:
 		default:
@@ -105,16 +112,39 @@ func (r *revocations) add(effects []access.Effect) {
 // await returns when no consumer of the user is left that it may not have. It takes at most
 // holdLimit.
 func (r *revocations) await(user, role string) {
+	for _, v := range r.of(user, role) {
+		<-v.done
+	}
+}
+
+// of returns the open revocations that concern a user.
+func (r *revocations) of(user, role string) (mine []*revocation) {
+	if !r.anyOpen.Load() {
+		return nil
+	}
 	r.mu.Lock()
-	var mine []*revocation
+	defer r.mu.Unlock()
 	for _, v := range r.open {
 		if v.User == user || v.User == "" && v.Role == role {
 			mine = append(mine, v)
 		}
 	}
-	r.mu.Unlock()
-	for _, v := range mine {
-		<-v.done
+	return mine
+}
+
+// withheldStreams returns a test for the streams that a user may no longer read, but whose consumers are not known to
+// have stopped. It returns nil if the user has no open revocation. The firewall leaves out those streams' deliveries.
+func (p *Cache) withheldStreams(user, role string) func(stream string) bool {
+	open := p.revoked.of(user, role)
+	if len(open) == 0 {
+		return nil
+	}
+	return func(stream string) bool {
+		if !slices.ContainsFunc(open, func(v *revocation) bool { return v.concerns(map[string]bool{stream: true}) }) {
+			return false
+		}
+		mayRead, _, _ := p.index.InboxReader(access.InboxByName(user), stream)
+		return !mayRead
 	}
 }
 
@@ -131,23 +161,20 @@ func (r *revocations) take(names map[string]bool) bool {
 	return len(r.open) > 0
 }
 
-// finish lets the users go on whose streams are not in failed. The others have waited long enough
-// after holdLimit. A revocation that came during the sweep waits for the next one: this one may not
-// have looked at its streams, or did so with the former rights.
+// finish closes the revocations whose streams are not in failed, and lets their users go on. A revocation that came
+// during the sweep waits for the next one: this one may not have looked at its streams, or did so with the former
+// rights.
 func (r *revocations) finish(failed map[string]bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.open = slices.DeleteFunc(r.open, func(v *revocation) bool {
-		if v.taken && !v.concerns(failed) {
+		confirmed := v.taken && !v.concerns(failed)
+		if confirmed {
 			v.release()
 		}
-		select {
-		case <-v.done:
-			return true
-		default:
-			return false
-		}
+		return confirmed
 	})
+	r.anyOpen.Store(len(r.open) > 0)
 }
 
 // RemoveConsumers stops the push consumers of users who lost access to their stream, and resumes them when the access

@@ -55,3 +55,47 @@ func TestUserWaitsForASweepOfItsStreams(t *testing.T) {
 		}
 	}
 }
+
+// If JetStream does not confirm in time that a user's consumers have stopped, the user's commands pass. The consumers
+// must not reach the user then.
+func TestDeliveriesAreWithheldUntilASweepConfirmsTheRevocation(t *testing.T) {
+	b := newBus(t)
+	reads := func(names ...string) access.Role {
+		role := access.Role{Schema: access.Schema, Name: "reader"}
+		for _, name := range names {
+			role.Streams = append(role.Streams, access.StreamGrant{Name: name, Access: access.StreamRead})
+		}
+		return role
+	}
+	b.put(access.Roles, "reader", reads("ORDERS", "NEWS"))
+	key := b.login("rita", "reader").user.Key
+	withheld := func(stream string) bool {
+		login, err := b.cache.login(key)
+		if err != nil {
+			t.Fatal(err)
+		}
+		isWithheld := b.cache.grantOf(key, login).rules.Withheld()
+		return isWithheld != nil && isWithheld(stream)
+	}
+	sweep := func(failed map[string]bool) {
+		b.cache.revoked.take(map[string]bool{})
+		b.cache.revoked.finish(failed)
+	}
+
+	b.put(access.Roles, "reader", reads("NEWS"))
+	for _, v := range b.cache.revoked.open {
+		v.release() // as after holdLimit
+	}
+	sweep(map[string]bool{"ORDERS": true})
+	if !withheld("ORDERS") || withheld("NEWS") {
+		t.Errorf("after a failed sweep, ORDERS is withheld: %t, and NEWS: %t", withheld("ORDERS"), withheld("NEWS"))
+	}
+	b.put(access.Roles, "reader", reads("ORDERS", "NEWS"))
+	if withheld("ORDERS") {
+		t.Error("ORDERS is withheld although the user may read it again")
+	}
+	b.put(access.Roles, "reader", reads("NEWS"))
+	if sweep(nil); withheld("ORDERS") {
+		t.Error("ORDERS is withheld although its consumers have stopped")
+	}
+}
