@@ -286,14 +286,10 @@ func (c *signOnCluster) testSignOnWithoutQuorum(t *testing.T) {
 	untilTrue(t, "the node misses its quorum", func() bool { return c.nodes[0].evaluator.View().Quorum.Have == 1 })
 	c.admits(t, 0, "ann", "1")
 	c.refuses(t, 0, "ann", "9", `the token of ann@example.com has sub \"9\"`)
-	held := c.admits(t, 0, "cleo", "1")
-	c.refuses(t, 0, "cleo", "2", "the user cleo is bound")
+	c.refuses(t, 0, "cleo", "1", "the first login of the user cleo needs a quorum")
 
 	c.start(1)
 	c.ready(0, 1)
-	c.refuses(t, 0, "cleo", "3", `the token of cleo@example.com has sub \"3\"`)
-	c.wantSub(t, "cleo", "1")
-	if err := servertest.Flush(held); err != nil {
-		t.Errorf("storing the binding ends the connection of its own account: %v", err)
-	}
+	c.admits(t, 0, "cleo", "2")
+	c.wantSub(t, "cleo", "2")
 }

@@ -310,7 +310,7 @@ func (d userDirectory) admit(g grant, conn connection) bool {
 	}
 	if !conn.client.until.IsZero() {
 		u, _ := d.plane.index.User(g.name)
-		conn.client.binding = d.plane.Binding(u)
+		conn.client.binding = u.SSO.Binding
 	}
 	d.plane.sessions.put(conn.id, session{g.rights, conn.client})
 	now, err := d.plane.login(g.key)

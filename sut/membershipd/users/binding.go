@@ -7,46 +7,6 @@ import (
 	"github.com/unibus/unibus/sut/membershipd/streams"
 )
 
-// held is a binding that only this node knows, because the cluster had no quorum to store it. It
-// counts while the user has this key and generation, and no newer record of a binding.
-type held struct {
-	binding              access.Binding
-	key                  string
-	generation, revision uint64
-}
-
-// Hold binds an unbound user in this node's memory, unless it holds a binding already. It returns the
-// binding that counts.
-func (p *Cache) Hold(u access.StoredUser, b access.Binding) access.Binding {
-	p.heldMu.Lock()
-	defer p.heldMu.Unlock()
-	if first := p.held[u.Name].of(u); !first.IsZero() {
-		return first
-	}
-	if p.held == nil {
-		p.held = map[string]held{}
-	}
-	p.held[u.Name] = held{b, u.Key, u.Generation, u.SSO.Revision}
-	return b
-}
-
-// Binding returns the user's stored binding, or else that of [Cache.Hold], or else none.
-func (p *Cache) Binding(u access.StoredUser) access.Binding {
-	p.heldMu.Lock()
-	defer p.heldMu.Unlock()
-	if !u.SSO.Binding.IsZero() {
-		return u.SSO.Binding
-	}
-	return p.held[u.Name].of(u)
-}
-
-func (h held) of(u access.StoredUser) access.Binding {
-	if h.key != u.Key || h.generation != u.Generation || h.revision != u.SSO.Revision {
-		return access.Binding{}
-	}
-	return h.binding
-}
-
 // displaced reports whether a connection came in with the token of another account than its user
 // is bound to now. A reset displaces nobody: the client would reconnect and bind the user again.
 func (p *Cache) displaced(s session) bool {

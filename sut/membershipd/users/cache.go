@@ -69,9 +69,6 @@ type Cache struct {
 	revoked *revocations
 	catalog catalog
 
-	heldMu sync.Mutex
-	held   map[string]held // by user
-
 	mu      sync.Mutex // keeps journal and index in the same order; never held during disk I/O
 	lineage access.Lineage
 	synced  [access.NumBuckets]bool

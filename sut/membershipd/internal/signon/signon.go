@@ -7,7 +7,6 @@
 package signon
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -92,8 +91,8 @@ func (s Service) checkAddress(p sso.Person) error {
 // bind checks that the person's user is bound to account, and binds the user first if it is unbound. Concurrent first
 // logins are decided by whichever binding the cluster stores.
 //
-// Without a quorum nothing can be stored. The node then admits the first account that it sees and remembers it in
-// memory. It stores that binding at the user's next login with a quorum.
+// Without a quorum, an unbound user is refused. The node could not store the binding, and the other nodes may already
+// have bound the user to another account.
 func (s Service) bind(ctx context.Context, p sso.Person, account access.Binding) error {
 	index := s.Users.Index()
 	var lastErr error
@@ -109,15 +108,14 @@ func (s Service) bind(ctx context.Context, p sso.Person, account access.Binding)
 		case !u.MayLogIn():
 			return fmt.Errorf("the user %s is disabled or has expired", name)
 		case !bound.IsZero(): // already bound; compared below
-		case q.Have < q.Need: // no quorum
-			bound = s.Users.Hold(u, account) // remembers and returns the first account that this node saw
+		case q.Have < q.Need:
+			return fmt.Errorf("the first login of the user %s needs a quorum, which stores the user's account", name)
 		case ctx.Err() != nil:
 			return fmt.Errorf("bind the user %s at its first login: %w", name, errors.Join(lastErr, ctx.Err()))
 		default:
 			// Whatever the result, read the index again. It shows which binding won, even after a conflict or a lost
 			// response.
-			first := cmp.Or(s.Users.Binding(u), account) // an account that was admitted without a quorum comes first
-			if lastErr = s.storeBinding(ctx, u, first); lastErr != nil {
+			if lastErr = s.storeBinding(ctx, u, account); lastErr != nil {
 				await.Sleep(ctx, bindRetryDelay)
 			}
 			continue
