@@ -85,7 +85,8 @@ var onlyImporters = []struct {
 	{"github.com/google/nftables", []string{"faults/faultd/network"}, "only the agent touches the kernel's tables"},
 	{"github.com/hanwen/go-fuse/", []string{"sut/cluster/powerfs/fusemount"},
 		"the model of a disk is tested without a kernel; one package binds it to FUSE"},
-	{"testing", []string{"scenarios/engine/enginetest", "scenarios/natstest", "sut/membershipd/internal/servertest"},
+	{"testing", []string{"scenarios/engine/enginetest", "scenarios/natstest", "sut/membershipd/internal/servertest",
+		"sut/internal/synctrace"},
 		"product code is not test code"},
 }
 
