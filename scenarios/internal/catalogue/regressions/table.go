@@ -1,5 +1,7 @@
 package regressions
 
+import "slices"
+
 // This file lists the fixed bugs of membershipd (the daemon) that a Go test guards. The scenario [Tests] runs these
 // tests and reports one claim, a checked statement, for each entry. To add a bug, add an entry in alphabetical order:
 // the claim's ID, a sentence that says what must hold, the test's package directory, and the test or subtest. The
@@ -12,10 +14,14 @@ const (
 	repair   = daemon + "/repair"
 	internal = daemon + "/internal/"
 	calls    = internal + "calls"
+	monitor  = daemon + "/monitor"
+	store    = "sut/store"
 )
 
 // tests lists the entries that are checked by a Go test. Their descriptions become claim texts.
-var tests = []testEntry{
+var tests = slices.Concat(bugTests, syncTests, conditionTests)
+
+var bugTests = []testEntry{
 	{Entry{"async-metadata", "With persist_mode async, a consumer still starts after a power failure."},
 		test{repair, "TestTornStateOfAnUnsyncedConsumer"}},
 	{Entry{"backlog-fits", "The default limits do not disconnect a worker that has a 40 MiB backlog."},
@@ -196,7 +202,7 @@ var tests = []testEntry{
 }
 
 // linuxOnlyEntries lists the entries whose tests exist only on Linux. A run on another system has no claims for them.
-var linuxOnlyEntries = []string{"bad-record", "failed-sync-eviction"}
+var linuxOnlyEntries = append(namesOf(syncTests), "bad-record", "failed-sync-eviction")
 
 // excludedTests lists the daemon's tests that the scenario [Tests] does not run.
 var excludedTests = []string{

@@ -1,0 +1,108 @@
+package regressions
+
+// This file lists the tests that fail if one of the daemon's safeguards is removed: a sync, or a condition that makes
+// a node unhealthy or withholds a replica. The scenarios rarely notice such a removal, because most safeguards matter
+// only if a fault strikes at one particular moment. The entries have the same form as in table.go.
+
+// syncTests observe system calls, so they need Linux and strace.
+var syncTests = []testEntry{
+	{Entry{"sync-absences", "The record of a replica's missing messages is synced."},
+		test{internal + "absence", "TestTheRecordOfMissingMessagesIsDurable"}},
+	{Entry{"sync-backup", "A backup is synced before it replaces another."},
+		test{backup, "TestBackupsAreDurable"}},
+	{Entry{"sync-block-removals", "A purge syncs the last block before the removal of other blocks."},
+		test{internal + "replay", "TestRemovalsOfBlocksAreSynced"}},
+	{Entry{"sync-block-repairs", "A repair syncs the old and the new blocks, in that order."},
+		test{store, "TestRepairsOfBlocksAreDurable"}},
+	{Entry{"sync-checksum", "A corrected metadata checksum is synced."},
+		test{store, "TestAConfirmedChecksumIsDurable"}},
+	{Entry{"sync-clock", "The notes about a wrong clock are synced."},
+		test{daemon + "/clock", "TestNotesAboutTheClockAreDurable"}},
+	{Entry{"sync-damage", "The records of damaged and lost streams are synced."},
+		test{repair, "TestRecordsOfDamageAreDurable"}},
+	{Entry{"sync-data-dir", "A new data directory and the node's identity are synced."},
+		test{daemon, "TestANewDataDirectoryIsDurable"}},
+	{Entry{"sync-disk-probe", "The disk probe syncs what it writes."},
+		test{internal + "diskprobe", "TestEachAttemptIsSynced"}},
+	{Entry{"sync-encryption", "Encrypting a store syncs each file before its key."},
+		test{store, "TestEncryptionIsDurable"}},
+	{Entry{"sync-false-tombstone", "The removal of a false tombstone is synced."},
+		test{store, "TestDroppingAFalseTombstoneIsDurable"}},
+	{Entry{"sync-files", "A file is synced before it gets its name, and its directory afterwards."},
+		test{daemon + "/durable", "TestWritesAreDurable"}},
+	{Entry{"sync-grouping", "The position before a group commit is synced."},
+		test{internal + "groupcommit", "TestTheGroupingFileIsDurable"}},
+	{Entry{"sync-leave", "A node's removal from its cluster is synced."},
+		test{internal + "leave", "TestARemovalIsDurable"}},
+	{Entry{"sync-marks", "A group commit, a stream's mark and its source positions are synced."},
+		test{internal + "replay", "TestMarksAndPositionsAreSynced"}},
+	{Entry{"sync-metadata", "Changes to the metadata of streams and consumers are synced."},
+		test{store, "TestChangesOfMetadataAreDurable"}},
+	{Entry{"sync-pki", "A certificate's key is synced before it replaces another."},
+		test{"sut/pki", "TestAKeyIsSyncedBeforeItReplacesAnother"}},
+	{Entry{"sync-quarantine", "Quarantined messages are synced."},
+		test{internal + "diverged", "TestQuarantinedMessagesAreDurable"}},
+	{Entry{"sync-raft-log", "A Raft log or snapshot is synced before it replaces another."},
+		test{store, "TestChangesOfRaftLogsAreDurable"}},
+	{Entry{"sync-recovery", "A recovered store is synced before the old store is moved away."},
+		test{daemon, "TestARecoveryIsDurable"}},
+	{Entry{"sync-restore", "An unfinished restore is durably deleted before its marker is."},
+		test{calls, "TestTheEndOfARestoreIsDurable"}},
+	{Entry{"sync-rewrite", "Files that are rewritten after a failed sync are synced."},
+		test{internal + "opening", "TestRewrittenFilesAreSynced"}},
+	{Entry{"sync-seed", "The list of first administrators is synced."},
+		test{daemon + "/api", "TestSeedFilesAreDurable"}},
+	{Entry{"sync-snapshot", "A store is synced before a snapshot replaces its Raft log."},
+		test{internal + "replay", "TestAStoreIsSyncedBeforeItsSnapshot"}},
+	{Entry{"sync-stop", "A clean stop and each start sync the streams' last blocks."},
+		test{repair, "TestStopsAndStartsAreDurable"}},
+	{Entry{"sync-torn-group", "The truncation of a torn group commit is synced."},
+		test{store, "TestCuttingATornGroupIsDurable"}},
+	{Entry{"sync-users", "A node's copy of the users is synced."},
+		test{daemon + "/access", "TestStoredUsersAreDurable"}},
+}
+
+// conditionTests run on every platform.
+var conditionTests = []testEntry{
+	{Entry{"fence-holds", "A replica that differs does not lead or serve until its difference ends."},
+		test{internal + "compare", "TestAFenceFollowsItsFinding"}},
+	{Entry{"health-ages", "Old observations do not count as current."},
+		test{monitor, "TestOldObservationsShowTheirAge"}},
+	{Entry{"health-census", "A missing, failed or lagging replica makes its node unhealthy."},
+		test{monitor, "TestCensusOfOneReplica"}},
+	{Entry{"health-census-excuses", "Only a new replica, or one whose only peer is down, is excused."},
+		test{monitor, "TestWhichReplicasTheCensusExcuses"}},
+	{Entry{"health-comparison", "A replica that differs makes its node unhealthy."},
+		test{internal + "compare", "TestWhatMakesAComparerUnhealthy"}},
+	{Entry{"health-conditions", "Each condition of health is enough to make a node unhealthy."},
+		test{daemon + "/health", "TestEachConditionCountsAlone"}},
+	{Entry{"health-disk", "A failed or hanging sync counts as a lost disk."},
+		test{internal + "diskprobe", "TestDiskProbeDecides"}},
+	{Entry{"health-endpoints", "A failure of each part of a node shows at /healthz and /readyz."},
+		test{daemon, "TestEachPartReachesTheHealthEndpoints"}},
+	{Entry{"health-observer", "A node notices that it lags, and that its peers have stopped."},
+		test{monitor, "TestTheObserverSeesLagAndStoppedNodes"}},
+	{Entry{"health-probation", "A replica on probation makes its node unhealthy."},
+		test{internal + "probation", "TestAReplicaOnProbationMakesTheNodeUnhealthy"}},
+	{Entry{"health-probe", "Only a successful write counts as proof of a quorum."},
+		test{monitor, "TestOnlyASuccessfulWriteRenewsTheProbe"}},
+	{Entry{"health-quorum", "A node without a quorum, a leader or a current control plane is unhealthy."},
+		test{daemon + "/health", "TestJudge"}},
+	{Entry{"health-stale", "An outdated evaluation does not count as healthy."},
+		test{monitor, "TestStaleJudgementIsNotReady"}},
+	{Entry{"hold-effects", "A held replica is restricted until the last reason ends."},
+		test{internal + "leadership", "TestAnEffectEndsWithItsLastReason"}},
+	{Entry{"hold-reasons", "Each reason withholds what the architecture document says."},
+		test{internal + "leadership", "TestTheArchitectureListsTheReasons"}},
+	{Entry{"safeguards-listed", "No sync, hold or leader move has been removed or reordered unnoticed."},
+		test{internal + "safeguards", "TestEachSafeguardIsListed"}},
+	{Entry{"sync-always", "By default, the embedded server syncs each write."},
+		test{daemon, "TestTheServerSyncsEachWriteByDefault"}},
+}
+
+func namesOf(entries []testEntry) (names []string) {
+	for _, e := range entries {
+		names = append(names, e.Name)
+	}
+	return names
+}
