@@ -16,14 +16,14 @@ func TestANewDataDirectoryIsDurable(t *testing.T) {
 	synctrace.Test(t, func(t *testing.T) {
 		root := t.TempDir()
 		cfg := DefaultConfig()
-		cfg.Name, cfg.DataDir, cfg.Log = "n1", filepath.Join(root, "data"), slog.New(slog.DiscardHandler)
+		cfg.Name, cfg.DataDir, cfg.Log = "n1", filepath.Join(root, "new/data"), slog.New(slog.DiscardHandler)
 		synctrace.Record(t, root, func() error {
 			release, err := claimDataDir(cfg)
 			if err != nil {
 				return err
 			}
 			return release()
-		}).WantDurable("data/" + lockFile)
+		}).WantDurable("new/data/" + lockFile)
 		synctrace.Record(t, root, func() error {
 			_, err := loadOrCreateIdentity(filepath.Join(cfg.DataDir, "identity"))
 			return err
@@ -37,7 +37,7 @@ func TestANewDataDirectoryIsDurable(t *testing.T) {
 				err = s.waitForDisk(t.Context())
 			})
 			return err
-		}).WantOrder("create data/"+diskprobe.File, "sync data")
+		}).WantOrder("create new/data/"+diskprobe.File, "sync new/data")
 	})
 }
 

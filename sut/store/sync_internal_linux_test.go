@@ -154,6 +154,7 @@ func TestChangesOfRaftLogsAreDurable(t *testing.T) {
 		peer := newTracedStore(t, map[string]string{"msgs/1.blk": twoMessages(t, 1), "snapshots/snap.1.0": "damaged"})
 		peer.record(func() error { return peer.DropSnapshots(peer.aside) }).WantDurable()
 		peer.record(func() error { return peer.InstallSnapshot(Entry{Position: Position{Term: 1, Index: 1}}, nil) }).
+			WantOrder("sync S/snapshot.new", "rename S/snapshot.new *").
 			WantDurable("S/snapshot.new") // nothing reads this name if it comes back
 		snapshot, err := peer.Snapshot()
 		if err != nil {

@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"maps"
 	"slices"
 	"testing"
 	"time"
@@ -23,6 +24,7 @@ import (
 type fenceLab struct {
 	*Comparer
 
+	servers          []*server.Server
 	stream, consumer *replica // the consumer has three replicas too
 }
 
@@ -56,6 +58,7 @@ func newFenceLab(t *testing.T) (lab fenceLab) {
 			return lab.consumer.Node != nil && lab.stream.Node != nil && lab.stream.Node.Leader()
 		})
 	})
+	lab.servers = servers
 	return lab
 }
 
@@ -82,6 +85,10 @@ func TestAFenceFollowsItsFinding(t *testing.T) {
 	} {
 		lab.stream.finding, lab.consumer.finding = step.ofStream, step.ofConsumer
 		lab.updateFences()
+		before := maps.Clone(lab.fences)
+		if lab.updateFences(); !maps.Equal(before, lab.fences) {
+			t.Errorf("%s: each poll begins a new fence, so its waiver never comes", step.name)
+		}
 		if stream, consumer := lab.holdsOn(lab.stream), lab.holdsOn(lab.consumer); stream != step.wantStream ||
 			consumer != step.wantConsumer {
 			t.Errorf("%s: the stream is held for %s, and the consumer for %s", step.name, stream, consumer)
@@ -101,6 +108,20 @@ func TestAFenceFollowsItsFinding(t *testing.T) {
 		return lab.holdsOn(lab.stream) == "[fence]"
 	})
 	lab.checkWaivers(t)
+
+	// The other nodes seem to be up, but they elect nobody.
+	up := map[string]bool{}
+	for _, srv := range lab.servers {
+		if srv != lab.Server {
+			up[srv.Name()] = true
+			srv.Shutdown()
+		}
+	}
+	lab.PeersUp = func() map[string]bool { return up }
+	servertest.WaitUntil(t, "the fence is waived", func() bool {
+		lab.keepFromLeading(lab.stream, &fence{waiverClockStart: time.Now().Add(-time.Hour)})
+		return lab.holdsOn(lab.stream) == "[]"
+	})
 }
 
 // leaderOf is a Raft node that leads these peers, or that does not lead if there are none.

@@ -1,9 +1,14 @@
 package replay
 
 import (
+	"context"
+	"log/slog"
 	"os"
 	"path/filepath"
 	"testing"
+
+	"github.com/nats-io/nats-server/v2/server"
+	"github.com/nats-io/nats.go/jetstream"
 
 	"github.com/unibus/unibus/sut/internal/mark"
 	"github.com/unibus/unibus/sut/internal/synctrace"
@@ -106,5 +111,34 @@ func TestAStoreIsSyncedBeforeItsSnapshot(t *testing.T) {
 		}).WantOrder("sync */1.blk", "rename * log/snapshots/*")
 		s.record(func() error { return (&raftLogTail{log: log, singlePeer: true}).snapshotLocalWrites(s.recorder) }).
 			WantOrder("sync */1.blk", "rename * log/snapshots/*")
+	})
+}
+
+// A replicated store relies on its Raft log, so the server does not sync its writes.
+func TestACheckpointSyncsAReplicatedStore(t *testing.T) {
+	synctrace.Test(t, func(t *testing.T) {
+		s := tracedStream{T: t}
+		var srv *server.Server
+		for _, options := range servertest.Cluster(t, 3, "") {
+			options.SyncAlways = true
+			srv, s.root = servertest.Start(t, options), options.StoreDir
+		}
+		js := servertest.JetStream(t, servertest.Connect(t, srv))
+		servertest.RetryUntil(t, "the stream has a message", func(ctx context.Context) bool {
+			_, errCreate := js.CreateStream(ctx, jetstream.StreamConfig{Name: "S", Replicas: 3})
+			_, errPublish := js.Publish(ctx, "S", nil)
+			return errCreate == nil && errPublish == nil
+		})
+		servertest.WaitUntil(t, "this replica has the message", func() (found bool) {
+			s.Machine, found = seam.FindStream(srv, "$G", "S")
+			return found && s.Store().State().Msgs > 0
+		})
+		tracker := New(Config{Server: srv, Log: slog.New(slog.DiscardHandler)})
+		for range 2 { // the second checkpoint has no new log entry, so it takes no snapshot
+			s.record(func() error {
+				s.publish()
+				return tracker.Checkpoint(s.Machine)
+			}).WantOrder("write */streams/S/msgs/1.blk", "sync */streams/S/msgs/1.blk")
+		}
 	})
 }

@@ -1,5 +1,5 @@
 // Package safeguards_test keeps a list of the places where the daemon syncs, renames or writes a whole file, and where
-// it withholds a replica or moves a leader. The list is testdata/list.txt.
+// it withholds a replica, reports that as unhealthy, or moves a leader. The list is testdata/list.txt.
 //
 // Most of these calls matter only if the power fails or a leader changes at one particular moment, so a test of the
 // daemon's behaviour can pass without them. The list makes removing one, reordering it, or changing the condition
@@ -31,7 +31,8 @@ const (
 var (
 	// safeguard matches the name of a function, an argument or an assigned field that belongs on the list.
 	safeguard = regexp.MustCompile(`Sync|(^|\.)sync([A-Z]\w*)?$|^os\.(Rename|Link|WriteFile)$|^replaceFile$|` +
-		`^atomicfile\.|^durable\.(Create|Replace|MkdirAll|Rewrite)$|\.FlushAllPending$|[Ll]eadership\.\w+$|\.setHold$`)
+		`^atomicfile\.|^durable\.(Create|Replace|MkdirAll|Rewrite)$|\.FlushAllPending$|[Ll]eadership\.\w+$|` +
+		`\.(SetObserver|PauseApply|StopDirectGets|hold|setHold|suspend|keepFromLeading|updateFences|Amend\w*)$`)
 	// lookalike matches names that have nothing to do with a disk or a replica's restrictions.
 	lookalike = regexp.MustCompile(`StandIn|SubscribeSync|SyncLock|(all|is|startup)Synced|errSync|syncErr|\.of$|` +
 		`^workaround\.|(^c|cfg|Posture)\.Sync$|leadership\.(New|NewContext|FromContext)$`)
