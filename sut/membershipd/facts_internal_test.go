@@ -54,6 +54,11 @@ func TestEachPartReachesTheHealthEndpoints(t *testing.T) {
 	answers("/healthz", http.StatusOK, "ok")
 	answers("/readyz", http.StatusOK, "ok")
 
+	n.cluster.size.Store(5) // the meta group knows better
+	untilTrue(t, "the node knows its cluster's size and its peers", func() bool {
+		return n.cluster.clusterSize() == 3 && n.evaluator.peersUp()["n2"]
+	})
+
 	n.access.seeding.Store(true)
 	refuses("the seed file is not imported yet")
 	n.access.seeding.Store(false)
@@ -94,10 +99,31 @@ func TestANewNodeKnowsNothingYet(t *testing.T) {
 	cfg := DefaultConfig()
 	cfg.DataDir = t.TempDir()
 	n := newNode(cfg, slog.New(slog.DiscardHandler), nil)
+	n.cluster.size.Store(5)
 	f := factCollector{cluster: n.cluster, store: n.store, access: n.access, stopping: n.evaluator.stopping.Load,
 		running: n.running.Load}.collect()
-	if f.Started || f.UsersLoaded || f.DiskAge != health.Never || f.ProbeAge != health.Never {
+	if f.Started || f.UsersLoaded || f.DiskAge != health.Never || f.ProbeAge != health.Never || f.ClusterSize != 5 {
 		t.Errorf("before its start, a node has the facts %+v", f)
+	}
+}
+
+func TestOnlyAFormedMetaGroupDecidesTheSize(t *testing.T) {
+	peers := map[string]time.Duration{"n2": 0, "n3": 0, "n4": 0, "n5": 0}
+	for _, tc := range []struct {
+		meta health.Group
+		want int
+	}{
+		{health.Group{}, 3},
+		{health.Group{Exists: true, Fresh: true, Size: 5, MemberAge: peers}, 3},
+		{health.Group{Exists: true, Size: 5, MemberAge: peers}, 5},
+	} {
+		m := newMembership(DefaultConfig(), slog.New(slog.DiscardHandler), nil)
+		m.size.Store(3)
+		f := health.Facts{Meta: tc.meta}
+		m.describe(&f)
+		if m.learnSize(&f); f.ClusterSize != tc.want || m.clusterSize() != tc.want || f.WantReplicas < 3 {
+			t.Errorf("with %+v, the size is %d, and %d replicas are wanted", tc.meta, f.ClusterSize, f.WantReplicas)
+		}
 	}
 }
 

@@ -55,7 +55,7 @@ func TestTheObserverSeesLagAndStoppedNodes(t *testing.T) {
 		sees(srv, "a healthy cluster", func() bool {
 			b, s := f.Buckets[0], f.Buckets[1]
 			return f.JetStream && f.Meta.Current && f.Peers[0].Connected && f.Peers[1].Connected &&
-				b.Local && b.Replicas == 3 && b.Group.Current && b.MaxBytes == 1<<20 &&
+				b.Local && b.Replicas == 3 && b.Group.Current && b.Group.Size == 3 && b.MaxBytes == 1<<20 &&
 				s.Replicas == 1 && s.Leader != "" && s.MaxBytes == 1<<20 && s.Local == (s.RemoteAge == health.Never)
 		})
 		if f.Peers[0].Age != health.Never || f.Buckets[2].RemoteAge != health.Never {
