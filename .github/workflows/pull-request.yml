@@ -61,6 +61,7 @@ jobs:
       - uses: actions/setup-go@b7ad1dad31e06c5925ef5d2fc7ad053ef454303e # v7.0.0
         with: { go-version: 1.27.x, check-latest: true }
       - run: echo user_allow_other | sudo tee -a /etc/fuse.conf # for power and disk faults in containers
+      - run: sudo apt-get update && sudo apt-get install -y strace # the gate requires the tests of syncs
       - run: make chaos SEED=${{ github.run_number }}
       - if: always()
         run: make verify
