@@ -22,7 +22,7 @@
 // and leads no consumer. See [Config.OnMissedCheckpoint].
 //
 // round.go has the meta leader's side of the protocol, and replica.go the replicas' side. rules.go decides which calls
-// need the barrier.
+// need the barrier, and expiry.go extends the steps for an edit that raises max_age.
 package edits
 
 import (

@@ -37,6 +37,7 @@ const (
 
 type request struct {
 	target // the stream's account and name
+	expiryCutoff
 
 	Step  step   `json:"step"`
 	Index uint64 `json:"index,omitempty"`
@@ -45,6 +46,8 @@ type request struct {
 type response struct {
 	HasReplica bool   `json:"replica"`
 	Index      uint64 `json:"index,omitempty"` // for stepHold, the commit index of the stream's log
+	// SuspendedAt is the replica's clock, in Unix nanoseconds, when stepHold suspended its expiry; see expiry.go.
+	SuspendedAt int64 `json:"suspended_at,omitempty"`
 
 	// Earlier releases do not send these two fields, so false must mean success.
 	HoldFailed       bool `json:"unheld,omitempty"` // the replica does not lead, or has not applied its proposals
@@ -96,7 +99,7 @@ func (b *barrier) answer(ctx context.Context, r request, msg *nats.Msg) {
 	switch {
 	case !ok: // no replica, so nothing to do
 	case r.Step == stepHold:
-		resp = b.executeHold(ctx, stepCtx, replica)
+		resp = b.executeHold(ctx, stepCtx, r, replica)
 	case r.Step == stepConfirm:
 		waitApplied(stepCtx, seam.MetaNode(b.Server), r.Index)
 	default:
@@ -108,7 +111,7 @@ func (b *barrier) answer(ctx context.Context, r request, msg *nats.Msg) {
 
 // executeHold stops the replica's writes until holdCtx ends, if the replica leads. It waits for the writes that are
 // already proposed, but only until stepCtx ends.
-func (b *barrier) executeHold(holdCtx, stepCtx context.Context, replica seam.Machine) response {
+func (b *barrier) executeHold(holdCtx, stepCtx context.Context, r request, replica seam.Machine) response {
 	node := replica.Node()
 	if node == nil {
 		// Without a Raft log there are no proposals to hold, but writes must not share a sync during the edit.
@@ -118,9 +121,13 @@ func (b *barrier) executeHold(holdCtx, stepCtx context.Context, replica seam.Mac
 		}
 		return response{HasReplica: true}
 	}
+	var suspendedAt int64
+	if r.MaxAge > 0 {
+		suspendedAt = suspendExpiry(holdCtx, replica)
+	}
 	held := holdWrites(holdCtx, replica, node)
 	commitIndex, drained := drain(stepCtx, node)
-	return response{HasReplica: true, Index: commitIndex, HoldFailed: !held || !drained}
+	return response{HasReplica: true, Index: commitIndex, SuspendedAt: suspendedAt, HoldFailed: !held || !drained}
 }
 
 // executeCheckpoint waits until the replica has applied its log up to r.Index or ctx ends, and then makes the
@@ -130,6 +137,11 @@ func (b *barrier) executeCheckpoint(ctx context.Context, r request, replica seam
 	node := replica.Node()
 	h := b.currentHold(r.target)
 	reached := waitApplied(ctx, node, r.Index)
+	if err := r.expire(ctx, replica.Store()); err != nil {
+		// Like a replica that has not reached r.Index, this one has messages that its peers have removed.
+		b.Log.Warn("cannot expire messages before a configuration update", "stream", r.Stream, "error", err)
+		reached = false
+	}
 	if err := b.Checkpoint(replica); err != nil {
 		b.Log.Warn("cannot checkpoint a stream before a configuration update", "stream", r.Stream, "error", err)
 		resp.CheckpointFailed = true

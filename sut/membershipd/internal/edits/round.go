@@ -55,6 +55,8 @@ type round struct {
 	toRelease     []string // nodes that were sent stepHold in any attempt, and must be released
 	toConfirm     []string // nodes whose replica answered both the hold and the checkpoint in the last attempt
 	hasOldVersion bool     // one of the stream's nodes is up, but runs a version without the barrier
+
+	cutoff expiryCutoff // sent with each step
 }
 
 // An answer is the outcome of a request to one node.
@@ -73,6 +75,10 @@ func (b *barrier) runRound(ctx context.Context, t target, calls []edit) {
 	defer r.release()
 	// e.mayLoseMessages is a rule that looks at the stream's current assignment and at the request.
 	risky := func(e edit) bool { return b.applies(e.mayLoseMessages, t, e.Call) }
+	if stream := b.assignment(t); stream.Config != nil &&
+		slices.ContainsFunc(calls, func(e edit) bool { return raisesMaxAge(stream, e.Body) }) {
+		r.cutoff.MaxAge = stream.Config.MaxAge
+	}
 	err := r.prepare(ctx, onlyNodesUp)
 	if err != nil && slices.ContainsFunc(calls, risky) {
 		err = r.retry(ctx)
@@ -121,6 +127,7 @@ func (r *round) prepare(ctx context.Context, includeDown bool) error {
 	ctx, cancel := context.WithTimeout(ctx, holdTimeout-stepTimeout)
 	defer cancel()
 	holdAnswers, mayHaveQuorum := r.hold(ctx, includeDown)
+	r.cutoff.At = latestSuspension(holdAnswers, time.Now())
 	var nodes []string
 	var commitIndex uint64 // the highest that any replica reports
 	for _, a := range holdAnswers {
@@ -194,7 +201,7 @@ func (r *round) release() {
 
 // ask sends a step to the nodes in parallel, and returns their answers in the order of nodes.
 func (r *round) ask(ctx context.Context, nodes []string, s step, index uint64) []answer {
-	req := request{target: r.target, Step: s, Index: index}
+	req := request{target: r.target, expiryCutoff: r.cutoff, Step: s, Index: index}
 	answers := make([]answer, len(nodes))
 	var wg sync.WaitGroup
 	for i, node := range nodes {
