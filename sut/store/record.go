@@ -14,8 +14,8 @@ import (
 //
 // The length is that of the whole record. Its highest bit means that the record has a header. The
 // checksum does not cover the three lengths. So a flipped bit in the subject's or the header's
-// length moves the border between two fields, and the checksum still matches. Only the comparison
-// with another replica shows that.
+// length moves the border between two fields, and the checksum still matches. Only a comparison
+// with the Raft log or with another replica shows that.
 const (
 	fixedHeaderLen = 22
 	sumLen         = 8

@@ -138,7 +138,7 @@ func (c *Comparer) collectEvidence(r *replica, seqs seqset.Set, n int) (list evi
 		case err != nil:
 			return nil, err
 		case m != nil:
-			list = append(list, evidence{Time: m.Time})
+			list = append(list, r.evidenceFor(m))
 		case dropped:
 			list = append(list, evidence{Absent: absence.Lost})
 		default:

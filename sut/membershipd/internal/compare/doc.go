@@ -23,8 +23,8 @@
 //
 // Special cases have their own files: limits that evict different messages on healthy replicas (evictions.go), a
 // Raft log that has forked (fork.go), a group that is being scaled or moved (migration.go), a replica that has just
-// returned (probation.go), the operator's decision (resolve.go), a catch-up that loses its leader (stranded.go), and a
-// scale-down to one replica (scaledown.go).
+// returned (probation.go), the operator's decision (resolve.go), a catch-up that loses its leader (stranded.go), a
+// scale-down to one replica (scaledown.go), and a damaged length that the server's checksum misses (lengths.go).
 //
 // # Limits
 //

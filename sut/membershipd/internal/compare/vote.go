@@ -65,6 +65,7 @@ const (
 	unambiguous        ambiguity = iota
 	awaitingReplica              // only a replica that is down may have the messages; see lostJobs
 	unexplainedRemoval           // the reasons for an absence conflict, or are unknown
+	damagedLength                // the copies have the same bytes, but split them differently; see lengths.go
 	twoHistories                 // the replicas use one sequence for different messages, or the log has forked
 )
 
@@ -72,6 +73,8 @@ func (a ambiguity) String() string {
 	switch a {
 	case awaitingReplica:
 		return "only a replica that is away may have these messages, so the consumers wait for it"
+	case damagedLength:
+		return "a subject or header length is damaged, and the nodes cannot tell on which replicas"
 	case twoHistories:
 		return "the stream has two histories"
 	}
@@ -82,6 +85,10 @@ func (a ambiguity) String() string {
 type evidence struct {
 	Time   int64          `json:"t,omitempty"` // the message's timestamp, if the replica has it
 	Absent absence.Reason `json:"a,omitempty"` // why the replica lacks the message otherwise
+
+	// If the replica has the message; see lengths.go. Earlier releases send neither field.
+	Content uint64 `json:"c,omitempty"` // a checksum of subject, headers and payload that ignores their lengths
+	Defects int    `json:"d,omitempty"` // the number of signs that one of those lengths is damaged
 }
 
 type evidenceList []evidence
@@ -117,6 +124,9 @@ func (t *tally) vote(seq uint64, digests []uint64, ev evidenceList) {
 		d.winner = d.sides[*t.chosen]
 	case ev != nil:
 		d.applyEvidence(ev, tieLosers)
+		if d.winner != sideAbsent && d.ambiguity == unambiguous {
+			d.settleLengths(ev)
+		}
 	}
 	i := slices.IndexFunc(t.disputes, func(x *dispute) bool {
 		return bytes.Equal(x.sides, d.sides) && x.winner == d.winner && x.ambiguity == d.ambiguity

@@ -14,8 +14,8 @@
 //
 //   - It makes the store's files a complete record of what was applied (recorder.go, emptied.go, positions.go).
 //   - At startup it reads the log after the snapshot (tail.go), looks for messages that the store has lost
-//     (missing.go), and moves the snapshot past the entries that the store has already applied (skip.go,
-//     removal.go). The server replays only the rest.
+//     (missing.go) or damaged (lengths.go), and moves the snapshot past the entries that the store has already
+//     applied (skip.go, removal.go). The server replays only the rest.
 //   - During a replay or a catch-up, it expires messages by the log's timestamps (expiry.go).
 //   - In the background, it drops tombstones that are no longer needed (cleanup.go).
 //

@@ -91,6 +91,9 @@ func (t *raftLogTail) skipApplied(replica seam.Machine, configWithLimits server.
 	if !gapless {
 		return 0, errMayHaveGaps
 	}
+	if err := t.verifyLengths(replica.Store()); err != nil {
+		return 0, err
+	}
 	mayBeRemoved := t.mayHaveRemoved(configWithLimits) || t.predatesConfigUpdate(rec.appender.Dir())
 	applied, err := t.appliedSteps(replica.Store(), storeLastSeq, mayBeRemoved)
 	if err != nil {

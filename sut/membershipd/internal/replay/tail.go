@@ -32,6 +32,8 @@ type raftLogTail struct {
 	crashed       bool        // the node's previous run did not stop cleanly
 	rollups       []uint64    // sequences of the messages that replace earlier messages, in order
 
+	payloads []loggedPayload // of the published messages, in order
+
 	// The server's counters, as of the last entry read.
 	lastSeq         uint64
 	failedPublishes uint64       // the number of publishes that got no sequence
@@ -144,6 +146,7 @@ func (t *raftLogTail) publish(p *seam.Publish, s *logStep) error {
 		return fmt.Errorf("message %d does not follow %d", seq, t.lastSeq)
 	}
 	t.batch = append(t.batch, seam.MsgID{ID: seam.Header(p.Header, server.JSMsgId), Seq: seq, Time: p.Time})
+	t.payloads = append(t.payloads, loggedPayload{seq: seq, time: p.Time, length: p.BodyLen})
 	// A message that a schedule has fired counts as a rollup, because the server may purge the schedule's subject when
 	// it stores the message.
 	if seam.Header(p.Header, server.JSMsgRollup) != "" || seam.Header(p.Header, server.JSScheduler) != "" {

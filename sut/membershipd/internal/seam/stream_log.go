@@ -44,6 +44,7 @@ type Publish struct {
 	After    uint64 // the stream's last sequence before this message, plus its number of failed publishes
 	Time     int64  // Unix nanoseconds
 	Header   []byte
+	BodyLen  int
 	BatchSeq uint64 // 0 outside of an atomic batch
 	Staged   bool   // part of an atomic batch, but not the message that commits it
 }
@@ -88,7 +89,7 @@ func decodePublish(b []byte) (p *Publish, err error) {
 	_, reply, header, body, after, ts, _, err := decodeStreamMsg(b)
 	isFlowControl := len(body) == 0 && reply != "" && bytes.HasPrefix(header, []byte("NATS/1.0 100 "))
 	if !isFlowControl {
-		p = &Publish{After: after, Time: ts, Header: header}
+		p = &Publish{After: after, Time: ts, Header: header, BodyLen: len(body)}
 	}
 	return p, err
 }
