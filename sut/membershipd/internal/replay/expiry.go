@@ -33,7 +33,7 @@ const minLifetime = 100 * time.Millisecond
 type expirer struct {
 	workarounds    *workaround.Set
 	overdue        []expiry       // expired by the node's clock but not yet removed; earliest first
-	lookahead      seam.Lookahead // reads the timestamps of committed entries that are not applied yet
+	lookahead      seam.Lookahead // reads the timestamps of the entries that are not applied yet
 	replayAfterSeq uint64         // the replay at startup stores the messages after this sequence
 
 	state server.StreamState // reused by onStored, to avoid an allocation per message

@@ -113,15 +113,15 @@ func decodeBatch(b []byte, staged bool) (Command, error) {
 	return c, err
 }
 
-// A Lookahead reads the committed entries that a stream is about to apply. The zero value is ready to use.
+// A Lookahead reads the entries that a stream is about to apply. The zero value is ready to use.
 type Lookahead struct {
 	node      server.RaftNode
 	index     uint64     // the last entry read
 	publishes []*Publish // the remaining commands of that entry; nil for any that is not a publish
 }
 
-// NextTime returns the timestamp of the message that follows seq in the Raft log, or the current time if no such
-// message is committed yet.
+// NextTime returns the timestamp of the message that follows seq in the Raft log, or the current time if the log
+// has no such message yet.
 //
 // Only the store's update callback for seq may call it, because it relies on the stream being locked. During a stream
 // catch-up the stream is not locked, and NextTime returns the current time.
@@ -149,22 +149,39 @@ func FirstTime(node server.RaftNode, seq uint64) (int64, error) {
 	return (&Lookahead{node: node, index: index}).timeAfter(seq)
 }
 
-// timeAfter returns the timestamp of the first committed but unapplied publish whose After is at least after, or the
-// current time if there is none. It skips staged messages, because their batch may be abandoned.
+// timeAfter returns the timestamp of the first unapplied publish whose After is at least after, or the current time if
+// there is none.
 func (l *Lookahead) timeAfter(after uint64) (int64, error) {
-	_, committed, applied := l.node.Progress()
+	last, committed, applied := l.node.Progress()
+	p, err := l.find(after, applied, committed)
+	if p == nil && err == nil {
+		// A node learns of a commit from a later entry or from a leader. After a restart, the end of its log therefore
+		// looks uncommitted, although its publishes may have been acknowledged. A new leader can still replace those
+		// entries, so they are not cached, and it is no error if they are gone.
+		uncommitted := Lookahead{node: l.node, index: max(l.index, committed)}
+		p, _ = uncommitted.find(after, applied, last)
+	}
+	if p == nil {
+		return time.Now().UnixNano(), err
+	}
+	return p.Time, nil
+}
+
+// find returns the first publish whose After is at least after, in the entries after applied and up to limit. It
+// returns nil if there is none. It skips staged messages, because their batch may be abandoned.
+func (l *Lookahead) find(after, applied, limit uint64) (*Publish, error) {
 	for {
 		for ; len(l.publishes) > 0; l.publishes = l.publishes[1:] {
 			if p := l.publishes[0]; p != nil && !p.Staged && p.After >= after {
-				return p.Time, nil
+				return p, nil
 			}
 		}
 		next := max(l.index, applied) + 1 // the first entry that is neither read nor applied
-		if next > committed {
-			return time.Now().UnixNano(), nil
+		if next > limit {
+			return nil, nil
 		}
 		if err := l.read(next); err != nil {
-			return time.Now().UnixNano(), err
+			return nil, err
 		}
 	}
 }
