@@ -60,29 +60,6 @@ open:
   cause: unknown
   why: &passes Ten later runs passed, which is too few to rule out a rare failure.
 
-- name: evacuated-in-scale
-  what: A stream is left with two of its three replicas.
-  cause: traced
-  why: >-
-    A client evacuated a peer between two updates of `num_replicas`, and the server accepted the request without
-    choosing a replacement.
-
-- name: eviction-undone
-  what: After a power failure on all nodes, a message that `max_bytes` had evicted reappears in a stream with TTLs.
-  cause: inferred
-  why: >-
-    The last Raft entry is applied only after an election. By then another message's TTL has expired, which leaves room
-    for the evicted message.
-
-- name: expiry-undone
-  what: >-
-    A new source skips messages that expired just as its origin's `max_age` was raised, although the origin later gets
-    those messages back.
-  cause: traced
-  why: >-
-    The messages expired on the origin's leader, the source started after them, and a resync then restored them.
-    On plain nats-server the source skips them too, and the replicas stay different.
-
 - name: files-differ
   what: The replicas' files of a stream with `max_bytes` begin at different sequences.
   cause: unknown
@@ -102,33 +79,12 @@ open:
     The replica missed one step of a consumer update, and only the replica comparison repairs that. To replay the
     file, you need a build that panics after each resync.
 
-- name: length-flipped-twice
-  what: A message's subject changes after the same bit of its subject length flipped on two of three replicas.
-  cause: traced
-  why: >-
-    The server's checksum does not cover lengths, so both corrupted copies pass verification and outvote the third
-    replica. That replica saves the correct message in a file.
-
-- name: limit-lifted
-  what: A consumer does not redeliver a message after a stream limit was set and immediately removed.
-  cause: inferred
-  why: >-
-    Only a node with a full disk applied the limit, and its consumer replica treated the eviction as an ack.
-    Followers now keep such a message pending, but no test shows that this prevents the failure.
-
 - name: memory-move-stuck
   what: A consumer with memory storage and one replica has no leader, and two nodes stay unhealthy.
   cause: inferred
   why: >-
     The consumer was moving, and its old node crashed while adding the new node. The new node has the longer Raft log
     but cannot campaign yet. The daemon now drops such a log, but no test shows that this prevents the failure.
-
-- name: mirror-over-limit
-  what: A replicated mirror holds more than `max_msgs` messages after its discard policy was updated.
-  cause: inferred
-  why: >-
-    This is the bug `mirror-unlimited`, which exploration does not recognize in an updated stream. The daemon now
-    refuses such an update.
 
 - name: paced-read-back
   what: The harness's final read of all streams times out, although the cluster responds.
