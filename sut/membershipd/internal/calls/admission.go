@@ -41,6 +41,8 @@ func (a *admission) intercept() error {
 		a.interceptWith(server.JSApiConsumerCreate, a.checkConsumer),
 		a.interceptWith(server.JSApiConsumerCreateEx, a.checkConsumer),
 		a.interceptWith(server.JSApiDurableCreate, a.checkConsumer),
+		a.interceptWith(server.JSApiStreamEvacuatePeer, a.checkEvacuation),
+		a.interceptWith(server.JSApiStreamRemovePeer, a.checkPeerRemoval),
 		seam.Intercept(a.srv, server.JSApiStreamInfo, a.limitDeletedDetails),
 		seam.Intercept(a.srv, server.JSApiStreamPurge, a.handlePurge),
 		seam.Intercept(a.srv, server.JSApiStreamRestore, func(c *seam.Call) {
