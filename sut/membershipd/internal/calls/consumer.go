@@ -52,13 +52,12 @@ type consumerLeader struct {
 	releaseScheduled bool                       // a goroutine is about to call releaseParked
 	removalsScanned  bool                       // removals from before this term have been handled
 
-	// The remaining fields belong to other workarounds: paced.go, ackwait.go and pending.go.
-	lastDelivered          server.SequencePair // the store's delivered pair at the last undoFalseDelivery
-	ackWaitsSyncedUpTo     int64               // delivery times up to this one (Unix ns) are replicated
-	removedAtRecount       uint64              // the stream's LastSeq minus Msgs at the last recount
-	recountedWhileIdle     bool                // recountIfDue has corrected num_pending
-	recountedBetweenWrites bool                // recountBetweenWrites has corrected num_pending
-	hadSkipList            bool                // the consumer had a skip list at the last skipRemoved
+	// The remaining fields belong to other workarounds: ackwait.go and pending.go.
+	ackWaitsSyncedUpTo     int64  // delivery times up to this one (Unix ns) are replicated
+	removedAtRecount       uint64 // the stream's LastSeq minus Msgs at the last recount
+	recountedWhileIdle     bool   // recountIfDue has corrected num_pending
+	recountedBetweenWrites bool   // recountBetweenWrites has corrected num_pending
+	hadSkipList            bool   // the consumer had a skip list at the last skipRemoved
 }
 
 // consumerLeaderOf returns the state for the consumer's current term, or nil if this replica does not lead.
@@ -79,7 +78,7 @@ func (s *stream) consumerLeaderOf(c seam.Ledger) *consumerLeader {
 // the stream, and before the server tells the consumer. removedSeq may be anyRemoved.
 func (s *stream) handleRemoval(c seam.Ledger, removedSeq uint64) {
 	if s.needsPacingFix(c) {
-		s.fixPacedAfterRemoval(c) // a separate workaround; see paced.go
+		s.protectPaced(c) // a separate workaround; see paced.go
 	}
 	if s.workarounds.On(workaround.AckAllRemoved) {
 		s.parkRemoved(c, removedSeq)
@@ -259,6 +258,7 @@ func (l *consumerLeader) tick(s *stream) {
 	if s.workarounds.On(workaround.TrimSkipList) {
 		l.skipRemoved(s) // see pending.go
 	}
+	s.checkUnusedStart(l.Ledger) // see start_time.go
 	if l.Config().AckPolicy == server.AckNone {
 		return
 	}
@@ -271,9 +271,8 @@ func (l *consumerLeader) tick(s *stream) {
 		l.replicateAckWaits(s) // see ackwait.go
 	}
 	if s.needsPacingFix(l.Ledger) {
-		l.undoFalseDelivery(s)
-		s.fixPacedState(l.Ledger)
-		l.BeforeAckWait(s.fixPacedState)
+		s.reapplyAcks(l.Ledger)
+		s.protectPaced(l.Ledger)
 	}
 }
 

@@ -37,16 +37,18 @@ func (g *Guard) planConsumerEntry(c seam.ConsumerEntry, self string) (before, af
 	name := streamName{Account: cmp.Or(c.Client.Service, c.Client.Account), Stream: c.Stream}
 	assignedHere := slices.Contains(c.Group.Peers, self)
 	singleEphemeral := c.Config.Durable == "" && len(c.Group.Peers) == 1
-	var mayLoseFilters bool
+	var mayLoseFilters, setsStart bool
+	var chosenStart uint64
 	switch {
 	case !assignedHere || !c.Assigned(): // the consumer runs elsewhere, or the entry removes it
 	case maySkipAtStart(c.Config) && singleEphemeral && g.workarounds.On(workaround.ConsumerStart):
 		// The start is written into the log entry, so reserve room for it now. Its value can be chosen only once
 		// the earlier entries are applied.
 		setStart := c.ReserveStart()
+		setsStart = true
 		before = func() {
 			if s := g.openedStream(name); s != nil {
-				s.setEphemeralStart(c, setStart)
+				chosenStart = s.setEphemeralStart(c, setStart)
 			}
 		}
 	case unfiltered(&c.Config) && g.workarounds.On(workaround.PendingRefiltered):
@@ -58,14 +60,16 @@ func (g *Guard) planConsumerEntry(c seam.ConsumerEntry, self string) (before, af
 		}
 	}
 	affectsStandIn := g.workarounds.On(workaround.InterestMoved) && (!assignedHere || isPaced(&c.Config))
-	if !mayLoseFilters && !affectsStandIn {
+	if !mayLoseFilters && !setsStart && !affectsStandIn {
 		return before, nil
 	}
 	return before, func() {
-		if mayLoseFilters {
-			if s := g.openedStream(name); s != nil {
-				s.resubscribeConsumer(c.Name)
-			}
+		switch s := g.openedStream(name); {
+		case s == nil:
+		case mayLoseFilters:
+			s.resubscribeConsumer(c.Name)
+		case setsStart:
+			s.confirmStart(c.Name, chosenStart)
 		}
 		g.syncStandIns(name, c.Name)
 	}

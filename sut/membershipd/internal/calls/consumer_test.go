@@ -15,7 +15,6 @@ import (
 	"github.com/unibus/unibus/sut/await"
 	"github.com/unibus/unibus/sut/membershipd/internal/seam"
 	"github.com/unibus/unibus/sut/membershipd/internal/servertest"
-	"github.com/unibus/unibus/sut/membershipd/internal/workaround"
 )
 
 // removals take the second of the messages a, b, a.
@@ -134,9 +133,6 @@ func paced(c *cluster, name string) {
 	c.publish(name, "a")
 	c.holds(name, 2, 2)
 	c.check(c.consumer(name, "c", `,"replay_policy":"original","ack_wait":1000000000,"deliver_subject":"paced"`))
-	c.leads(name, "has the timer of the Guard", func(consumer reflect.Value) bool {
-		return off(workaround.PacedSkip) || !consumer.FieldByName("ptmr").IsNil()
-	})
 	sub, err := c.js.Conn().SubscribeSync("paced")
 	c.check(err)
 	for {
@@ -152,40 +148,60 @@ func paced(c *cluster, name string) {
 	}
 }
 
-// TestAnAckOutlastsAHeldRedelivery acknowledges the second message while the consumer holds its redelivery back.
+// The test acknowledges the second message while the consumer delays its redelivery.
+//
+//workaround:test paced-skip
 func TestAnAckOutlastsAHeldRedelivery(t *testing.T) {
-	const name = "late"
-	c := newCluster(t, true)
-	c.create(name, "")
-	c.publish(name, "a")
-	await.Sleep(c.Context(), 2*time.Second) // the pace
-	c.publish(name, "aa")
-	c.holds(name, 3, 3)
-	c.check(c.consumer(name, "c",
-		`,"replay_policy":"original","ack_wait":500000000,"max_ack_pending":2,"deliver_subject":"late"`))
-	sub, err := c.js.Conn().SubscribeSync(name)
-	c.check(err)
-	next := func(seq uint64) *nats.Msg {
-		var msg *nats.Msg
-		c.until(fmt.Sprint("message ", seq, " comes"), func() bool {
-			msg, err = sub.NextMsg(servertest.WaitTimeout)
+	const pace = 3 * time.Second
+	outlasts := func(stream string, push bool) func(*cluster, string) {
+		return func(c *cluster, name string) {
+			c.create(name, stream)
+			c.publish(name, "a")
+			await.Sleep(c.Context(), pace)
+			c.publish(name, "aa")
+			c.holds(name, 3, 3)
+			sub, err := c.js.Conn().SubscribeSync(name)
 			c.check(err)
-			meta, err := msg.Metadata()
-			c.check(err)
-			return meta.Sequence.Stream == seq
-		})
-		return msg
+			c.everyNodeKnows(name)
+			consumer := `,"replay_policy":"original","ack_wait":3600000000000,"max_ack_pending":2`
+			if push {
+				consumer += fmt.Sprintf(`,"deliver_subject":%q`, name)
+			}
+			c.check(c.consumer(name, "c", consumer))
+			if pull := "$JS.API.CONSUMER.MSG.NEXT." + name + ".c"; !push {
+				c.everyNodeKnows(pull)
+				c.check(c.js.Conn().PublishRequest(pull, name, []byte("4"))) // exactly the expected deliveries
+			}
+			next := func(want uint64) *nats.Msg {
+				msg, err := sub.NextMsg(servertest.WaitTimeout)
+				c.check(err)
+				meta, err := msg.Metadata()
+				c.check(err)
+				if meta.Sequence.Stream != want {
+					c.Fatalf("the consumer delivers %d, want %d", meta.Sequence.Stream, want)
+				}
+				return msg
+			}
+			first, second := next(1), next(2)
+			c.everyNodeKnows(first.Reply)
+			// A redelivery is delayed by the time between its message and the message delivered before it.
+			c.check(first.Nak(nats.AckWait(servertest.WaitTimeout)))
+			next(1)
+			nakSentAt := time.Now()
+			c.check(second.Respond(server.AckNak))
+			c.leads(name, "holds the redelivery back", func(consumer reflect.Value) bool {
+				return consumer.FieldByName("rdc").MapIndex(reflect.ValueOf(uint64(2))).IsValid()
+			})
+			c.check(second.AckSync(nats.AckWait(servertest.WaitTimeout)))
+			if time.Since(nakSentAt) >= pace {
+				return // the machine was too slow to acknowledge during the delay
+			}
+			next(3) // it needs the room of the second one
+			c.pending(name, 1, 3)
+		}
 	}
-	msg := next(2)
-	c.leads(name, "holds the redelivery back", func(consumer reflect.Value) bool {
-		return consumer.FieldByName("rdc").MapIndex(reflect.ValueOf(uint64(2))).IsValid()
-	})
-	c.check(msg.AckSync(nats.AckWait(servertest.WaitTimeout)))
-	next(3) // it needs the room of the second one
-	c.leads(name, "waits for two other acks", func(consumer reflect.Value) bool {
-		pending := consumer.FieldByName("pending")
-		return pending.Len() == 2 && !pending.MapIndex(reflect.ValueOf(uint64(2))).IsValid()
-	})
+	newCluster(t, true).all(map[string]func(*cluster, string){
+		"pushed": outlasts("", true), "pulled": outlasts("", false), "R1": outlasts(`,"num_replicas":1`, false)})
 }
 
 // held purges a later message while the rate limit holds the second one back, for hours.
@@ -204,10 +220,26 @@ func held(c *cluster, name string) {
 	c.everyNodeKnows(msg.Reply)
 	c.check(msg.AckSync(nats.AckWait(servertest.WaitTimeout)))
 	c.leads(name, "holds a message back", func(l reflect.Value) bool { return l.FieldByName("sseq").Uint() == 3 })
-	removals["purge"](c, name)
-	c.stores(name, "owes the second message", func(state *server.ConsumerState) bool {
+	// A restart may come at any moment, so the store must be right as soon as the server has updated it.
+	var saved *server.ConsumerState
+	for _, srv := range c.servers {
+		if m, ok := seam.FindStream(srv, "BUS", name); ok {
+			m.Consumers().All(func(l seam.Ledger) {
+				passed := server.SequencePair{Consumer: 1, Stream: 2} // as in the leader's memory
+				c.check(l.Store().Update(&server.ConsumerState{Delivered: passed, AckFloor: passed}))
+				saved, err = l.Store().State()
+				c.check(err)
+			})
+		}
+	}
+	owesSecond := func(state *server.ConsumerState) bool {
 		return state.Delivered.Stream == 1 && state.AckFloor.Stream == 1
-	})
+	}
+	if !owesSecond(saved) {
+		c.Fatalf("the store has the state %+v", saved)
+	}
+	removals["purge"](c, name)
+	c.stores(name, "owes the second message", owesSecond)
 }
 
 // leads waits for the memory of the leader of a stream's only consumer.

@@ -22,7 +22,7 @@ func (g *Guard) RegisterHooks(events *seam.Events) {
 	})
 	events.On(seam.RestoreBegins, byName(func(name streamName) { g.restoring.Store(name, true) }))
 	// streamFor installs the per-stream workarounds the first time that it sees a replica.
-	for _, kind := range []seam.Kind{seam.StreamOpened, seam.StreamLeads, seam.ConsumerLeads} {
+	for _, kind := range []seam.Kind{seam.StreamOpened, seam.StreamStarts, seam.StreamLeads, seam.ConsumerLeads} {
 		events.On(kind, byName(func(name streamName) { g.streamFor(name) }))
 	}
 	events.On(seam.StreamLeads, byName(g.cacheNodes))

@@ -16,8 +16,12 @@ import (
 // In consumer.loopAndGatherMsgs, nats-server takes the next message, and then releases the consumer's lock to wait.
 // During the delay it has already advanced past the message, but has not yet recorded it as pending. A purge
 // (consumer.purge) or the ack of another message (consumer.processAckMsg) in that interval makes the server treat the
-// delayed message as done, so that it is skipped or never redelivered. The functions here correct the leader's state
-// afterwards. In an interest stream, a hidden consumer also keeps the message from being removed; see standin.go.
+// delayed message as done, so that it is skipped or never redelivered. The consumer's store therefore corrects each
+// update before it is saved (seam.Ledger.ProtectDelayed), and the leader's ack floor is corrected before the server
+// acts on it. In an interest stream, a hidden consumer also keeps the message from being removed; see standin.go.
+//
+// If the delayed message is a redelivery and a client acknowledges it during the delay, the server still sends it. That
+// redelivery is withdrawn.
 //
 // A consumer's leader has its delivery state twice: in memory, and in its replicated consumer store. A seam.Ledger
 // gives access to both.
@@ -31,48 +35,31 @@ func isPaced(c *server.ConsumerConfig) bool {
 	return c.ReplayPolicy == server.ReplayOriginal || c.RateLimit > 0
 }
 
-// fixPacedAfterRemoval corrects a locked, paced consumer's leader after messages were removed from the stream. If the
-// removal is a purge, the server has yet to update the consumer, so the store is corrected again afterwards.
-func (s *stream) fixPacedAfterRemoval(consumer seam.Ledger) {
-	l := s.consumerLeaderOf(consumer)
-	if l == nil {
-		return
+// checkPacedDelivery runs just before a paced consumer sends a message. A leader never delays its first delivery, so
+// this also protects the consumer in time for its first delay.
+func (s *stream) checkPacedDelivery(d seam.Delivery) {
+	if ackedMeanwhile := d.Count > 1 && !d.Redelivered(d.Seq); ackedMeanwhile { // an ack clears the redelivery count
+		s.workarounds.Count(workaround.PacedSkip)
+		d.Withdraw()
+		s.reapplyAcks(d.Ledger)
 	}
-	l.undoFalseDelivery(s)
-	s.lowerAckFloor(consumer) // a purge acknowledges the pending messages below it
-	go s.afterPurge(consumer, func() { l.undoFalseDelivery(s) })
+	s.protectPaced(d.Ledger)
 }
 
-// undoFalseDelivery corrects the leader's store after a purge has recorded the delayed message as
-// delivered. The symptom is that the delivered stream sequence has advanced while the consumer
-// sequence has not.
-func (l *consumerLeader) undoFalseDelivery(s *stream) {
-	state, err := l.Store().State()
-	if err != nil || l.Term() != l.term { // l is valid for one Raft term only
+// protectPaced corrects a locked, paced consumer's leader, and installs the hooks that keep it correct.
+func (s *stream) protectPaced(consumer seam.Ledger) {
+	if consumer.Term() == 0 { // a follower
 		return
 	}
-	delivered := &state.Delivered
-	noNewDelivery := delivered.Consumer > 0 && delivered.Consumer == l.lastDelivered.Consumer
-	if noNewDelivery && delivered.Stream > l.lastDelivered.Stream {
-		if l.mayStillDeliver(s, delivered.Stream) {
-			s.workarounds.Count(workaround.PacedSkip)
-			delivered.Stream--
-			state.AckFloor.Stream = min(state.AckFloor.Stream, delivered.Stream)
-			_ = l.Store().ForceUpdate(state) // fails if the message is pending, and so was really delivered
-		}
+	consumer.ProtectDelayed(func(seq uint64) bool {
+		delayed := s.mayDeliver(consumer.Config(), seq)
+		s.workarounds.CountIf(delayed, workaround.PacedSkip)
+		return delayed
+	})
+	if consumer.Config().AckPolicy != server.AckNone {
+		s.lowerAckFloor(consumer) // a purge and the ack wait timer both drop the pending messages below the floor
+		consumer.BeforeAckWait(s.fixPacedState)
 	}
-	l.lastDelivered = state.Delivered
-}
-
-// mayStillDeliver reports whether a message is stored and matches the consumer's filters. A message that cannot be read
-// counts as matching.
-func (l *consumerLeader) mayStillDeliver(s *stream, seq uint64) bool {
-	msg, err := seam.Read(s.store.LoadMsg(seq, nil))
-	if err != nil {
-		return !seam.IsAbsent(err)
-	}
-	matches := func(filter string) bool { return server.SubjectsCollide(filter, msg.Subject) }
-	return slices.ContainsFunc(exclusiveFilters(*l.Config()), matches)
 }
 
 // fixPacedState corrects the acks and the ack floor in the leader's memory.

@@ -2,6 +2,8 @@ package calls_test
 
 import (
 	"fmt"
+	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -84,4 +86,91 @@ func TestCopiesBeginAtTheirStartTime(t *testing.T) {
 	}
 	newCluster(t, true).all(map[string]func(*cluster, string){
 		"mirror": copies(`"mirror":%s`), "source": copies(`"sources":[%s]`)})
+}
+
+// A node that starts or catches up creates consumers without the hook at their assignment. That hook is missing here
+// because the servers are hooked only once they run.
+func TestAStartTimeHoldsWithoutTheAssignmentHook(t *testing.T) {
+	c := newCluster(t, false)
+	for _, overhear := range c.overhear {
+		overhear()
+	}
+	begins := func(consumer string) func(*cluster, string) {
+		return func(c *cluster, name string) {
+			start := c.straddled(name, `,"num_replicas":1`)
+			got := c.firstDeliveries(name, consumer, 3, func(more string) { c.ephemeral(name, start, more) })
+			if !slices.Equal(got, []uint64{2, 3, 4}) {
+				c.Errorf("the consumer delivers %v, want 2 to 4", got)
+			}
+		}
+	}
+	c.all(map[string]func(*cluster, string){
+		"pulled": begins(`,"ack_policy":"explicit"`),
+		"pushed": begins(`,"ack_policy":"none","mem_storage":true,"deliver_subject":"pushed"`),
+	})
+}
+
+// firstDeliveries creates the consumer "c" with the settings more, and returns the stream sequences of its first
+// deliveries, whose consumer sequences must have no gap. A push consumer must deliver to the stream's name. A pull
+// consumer gets a single request.
+func (c *cluster) firstDeliveries(name, more string, count int, create func(more string)) (seqs []uint64) {
+	sub, err := c.js.Conn().SubscribeSync(name)
+	c.check(err)
+	c.everyNodeKnows(name)
+	create(more)
+	if !strings.Contains(more, "deliver_subject") {
+		pull := "$JS.API.CONSUMER.MSG.NEXT." + name + ".c"
+		c.everyNodeKnows(pull)
+		c.check(c.js.Conn().PublishRequest(pull, name, fmt.Append(nil, count)))
+	}
+	for range count {
+		msg, err := sub.NextMsg(servertest.WaitTimeout)
+		c.check(err)
+		meta, err := msg.Metadata()
+		c.check(err)
+		if seqs = append(seqs, meta.Sequence.Stream); meta.Sequence.Consumer != uint64(len(seqs)) {
+			c.Errorf("delivery %d has the consumer sequence %d", len(seqs), meta.Sequence.Consumer)
+		}
+	}
+	return seqs
+}
+
+func TestAResetOutlastsTheCheckOfTheStartTime(t *testing.T) {
+	const name = "S"
+	c := newCluster(t, true)
+	c.ephemeral(name, c.straddled(name, `,"num_replicas":1`), `,"ack_policy":"explicit"`)
+	c.insist("the consumer is reset", func(c *cluster) error { return c.api("CONSUMER.RESET.S.c", `{"seq":3}`) })
+	if _, seq := c.next(name); seq != 3 {
+		c.Errorf("after a reset to 3, the consumer delivers %d", seq)
+	}
+}
+
+//workaround:test consumer-start
+func TestLastPerSubjectRespectsFiltersThatCoverTheStream(t *testing.T) {
+	// The stream has the messages x, a, a, y, b, y, z, and then keeps only the subjects a and b.
+	delivers := func(consumer string) func(*cluster, string) {
+		return func(c *cluster, name string) {
+			c.create(name, "")
+			c.publish(name, "xaaybyz")
+			subjects := fmt.Sprintf(`["%s.a","%[1]s.b"]`, name)
+			c.check(c.edit(name, `,"subjects":`+subjects))
+			c.everywhere(name, "has two subjects", func(m seam.Machine) bool {
+				return len(m.Config().Subjects) == 2 && m.Store().State().Msgs == 7
+			})
+			got := c.firstDeliveries(name, consumer, 3, func(more string) {
+				c.check(c.api("CONSUMER.CREATE."+name+".c", fmt.Sprintf(`{"stream_name":%q,"config":{"name":"c",`+
+					`"inactive_threshold":3600000000000,"ack_policy":"explicit","deliver_policy":"last_per_subject",`+
+					`"filter_subjects":%s%s}}`, name, subjects, more)))
+				c.publish(name, "a")
+			})
+			if !slices.Equal(got, []uint64{3, 5, 8}) {
+				c.Errorf("the consumer delivers %v, want 3, 5 and 8", got)
+			}
+		}
+	}
+	newCluster(t, true).all(map[string]func(*cluster, string){
+		"durable": delivers(`,"durable_name":"c"`),
+		"pulled":  delivers(""),
+		"pushed":  delivers(`,"deliver_subject":"pushed"`),
+	})
 }

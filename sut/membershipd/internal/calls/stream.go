@@ -40,6 +40,7 @@ type stream struct {
 	dedupeTimer     *seam.IDTimer    // expires IDs from the duplicate window
 	isolationLock   *sync.RWMutex    // held by the server during each publish, deletion and purge
 	consumerLeaders sync.Map         // seam.Ledger -> *consumerLeader
+	checkedStarts   sync.Map         // has each seam.Ledger that rewindSkippedStart has checked
 	standIns        standIns         // hidden consumers that keep an interest stream's messages; see standin.go
 	resubscribeMu   sync.Mutex       // serializes resubscribeConsumer
 
@@ -71,6 +72,7 @@ func (s *stream) installWorkarounds() {
 	s.orderTimers()   // orders delete markers and scheduled messages with other writes; see timers.go
 	s.resumeSources() // corrects where a source resumes; see sources.go
 	s.bucket = objects.GuardBucket(s.replica, s.workarounds)
+	s.checkDeliveries()
 	s.opened.Store(true)
 	// The store calls this function after it has removed messages, but before it notifies the consumers.
 	seam.BeforeRemovals(s.store, func(seq uint64, subject string) {
@@ -163,6 +165,13 @@ func (s *stream) forgetFormerLeaders() {
 		key.(seam.Ledger).WithLock(func(consumer seam.Ledger) { leads = consumer.Term() != 0 }) // 0 on a follower
 		if !leads {
 			s.consumerLeaders.CompareAndDelete(key, leader)
+		}
+	}
+	for key := range s.checkedStarts.Range {
+		closed := true
+		key.(seam.Ledger).WithLock(func(seam.Ledger) { closed = false })
+		if closed {
+			s.checkedStarts.Delete(key)
 		}
 	}
 }

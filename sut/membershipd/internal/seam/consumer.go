@@ -217,7 +217,7 @@ type ackStoreSince2154 interface {
 // AckOnAllReplicas records an ack in the consumer stores of all replicas, through the Raft log if there is one. It does
 // not update the leader's memory.
 func (l Ledger) AckOnAllReplicas(delivery, seq uint64) {
-	if l.replicated() {
+	if l.Replicated() {
 		// The entry has the format of the server's consumer.updateAcks.
 		entry := binary.AppendUvarint([]byte{opAck}, delivery)
 		entry = binary.AppendUvarint(entry, seq)
@@ -239,8 +239,8 @@ func (l Ledger) AckLocally(delivery, seq uint64) {
 	}
 }
 
-// replicated reports whether changes to the consumer's stores go through a Raft log.
-func (l Ledger) replicated() bool {
+// Replicated reports whether changes to the consumer's stores go through a Raft log.
+func (l Ledger) Replicated() bool {
 	return *consumerRaft.of(l.c) != nil && !*consumerLocal.of(l.c)
 }
 

@@ -141,7 +141,7 @@ func (d *ackCorrector) ackExhausted(l Ledger, upTo uint64) {
 		l.AckOnAllReplicas(*consumerDeliveryFloor.of(l.c), seq)
 	}
 	// Without a Raft log, no applied entry tells the stream about these acks, so do that here.
-	if stream := *consumerStream.of(l.c); len(exhausted) > 0 && !l.replicated() {
+	if stream := *consumerStream.of(l.c); len(exhausted) > 0 && !l.Replicated() {
 		go func() { // we hold the consumer's lock, which must not be taken before the stream's
 			for _, seq := range exhausted {
 				ackInStream(stream, l.c, seq)

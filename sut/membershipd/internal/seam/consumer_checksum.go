@@ -23,7 +23,7 @@ func ChecksumConsumer(srv *server.Server, account, stream, name string) {
 	if store == nil || store.Type() != server.FileStorage {
 		return
 	}
-	files := pointerIn[consumerFileStore](store)
+	files := pointerIn[consumerFileStore](serverStore(store))
 	stateLock.of(files).Lock()
 	defer stateLock.of(files).Unlock()
 	if aead := stateCipher.of(files); *aead == nil {

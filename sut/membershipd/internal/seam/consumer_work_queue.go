@@ -94,7 +94,7 @@ func removeWithTombstone(store server.StreamStore, seq uint64, onlyAppends bool)
 // does nothing and returns false unless this replica leads an unreplicated consumer, the message is pending, and ack
 // sampling, which it does not implement, is off.
 func (l Ledger) recordAck(seq uint64) bool {
-	leadsUnreplicated := consumerLeader.of(l.c).Load() && !l.replicated()
+	leadsUnreplicated := consumerLeader.of(l.c).Load() && !l.Replicated()
 	if !leadsUnreplicated || l.Pending()[seq] == nil || l.Config().SampleFrequency != "" {
 		return false
 	}
