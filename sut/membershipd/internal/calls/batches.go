@@ -1,6 +1,7 @@
 package calls
 
 import (
+	"errors"
 	"maps"
 	"slices"
 	"time"
@@ -37,8 +38,8 @@ const (
 	maxWritesSize = 512 << 10
 )
 
-// batchTracker tracks the atomic batches of one stream. It needs no lock, because the stream reports
-// one arriving message at a time.
+// batchTracker tracks the atomic batches of one stream. The lock of the stream's inbound queue guards it: the stream
+// holds that lock while it reports an arriving message.
 type batchTracker struct {
 	guard        *Guard
 	stream       *stream
@@ -49,6 +50,8 @@ type batchTracker struct {
 	overflowed    bool              // open has overflowed, so the server may have a batch that is not tracked
 	open          map[string]*batch // uncommitted batches by ID
 	queued        []growth          // one entry for each message in the stream's inbound queue, oldest first
+	arrivals      int               // the number of messages that have entered the stream's inbound queue
+	liftedUntil   int               // see liftLimitsForCommit; 0 unless this stream has lifted the limits
 	queuedBytes   int64             // the total size of queued
 }
 
@@ -69,6 +72,7 @@ type batch struct {
 	// rollup messages after a subject's last ordinary message, because a rollup replaces the subject's messages.
 	// For example, two publishes to a subject and then a rollup count 3 in subjects, and 2 here.
 	limitedCounts subjectCounts
+	uncounted     bool    // a message arrived while serverMiscounts was false
 	writes        []write // for the wildcardChecker
 	writesSize    int     // estimated memory of writes, in bytes
 	lastActive    time.Time
@@ -87,6 +91,7 @@ func (g *Guard) trackBatches(account string, s *stream, wildcards *wildcardCheck
 
 // onArrival handles a message that is about to enter the stream's inbound queue.
 func (b *batchTracker) onArrival(m seam.Arrival) {
+	b.arrivals++
 	id := seam.Header(m.Header, server.JSBatchId)
 	if !b.allowsBatches && id == "" {
 		return
@@ -137,6 +142,7 @@ func (b *batchTracker) stage(id string, m seam.Arrival, added growth) {
 	}
 	staged.bytes += added.bytes
 	staged.lastActive = time.Now()
+	staged.uncounted = staged.uncounted || added.subjects == nil
 	if w := writeOf(m); staged.writesSize < maxWritesSize {
 		staged.writes = append(staged.writes, w)
 		staged.writesSize += len(w.subject) + len(w.wildcard) + recordOverhead
@@ -174,26 +180,56 @@ func (b *batchTracker) commit(id string, m seam.Arrival, config *server.StreamCo
 	}
 	staged := b.open[id]
 	delete(b.open, id)
+	if refusal := b.checkCommit(staged, m, config); refusal != nil {
+		m.RefuseBatch(refusal)
+		return growth{}
+	}
+	if staged == nil { // the server reports the error for an unknown batch
+		return growth{}
+	}
+	if b.checkStorage && config.Replicas <= 1 {
+		b.liftLimitsForCommit()
+	}
+	b.wildcards.noteCommit(staged.writes)
+	return staged.growth
+}
+
+// checkCommit returns the error with which to refuse a batch, or nil. staged is nil if the batch is not tracked.
+func (b *batchTracker) checkCommit(staged *batch, m seam.Arrival, config *server.StreamConfig) *server.ApiError {
+	miscounts := b.serverMiscounts(config)
 	switch {
-	// The batch is not tracked and so cannot be checked, but the server might store it.
-	case staged == nil && (b.overflowed || b.serverMiscounts(config)):
-		m.RefuseBatch(server.NewJSAtomicPublishIncompleteBatchError())
-	case staged == nil: // the server reports the error for an unknown batch
-	case b.serverMiscounts(config) &&
-		b.exceedsSubjectLimit(staged, m, uint64(config.MaxMsgsPer)): //nolint:gosec // it is positive
+	// The batch, or its part from before a configuration update, cannot be checked, but the server might store it.
+	case staged == nil && (b.overflowed || miscounts), staged != nil && miscounts && staged.uncounted:
+		return server.NewJSAtomicPublishIncompleteBatchError()
+	case staged == nil:
+		return nil
+	// A source's messages bypass the inbound queue, so they cannot be counted.
+	case miscounts && staged.repeatsSourcedSubject(config):
 		b.guard.workarounds.Count(workaround.BatchEvicts)
-		m.RefuseBatch(server.NewJSStreamStoreFailedError(server.ErrMaxMsgsPerSubject))
+		return server.NewJSStreamStoreFailedError(errSourcedSubjectRepeated)
+	case miscounts && b.exceedsSubjectLimit(staged, m, uint64(config.MaxMsgsPer)): //nolint:gosec // it is positive
+		b.guard.workarounds.Count(workaround.BatchEvicts)
+		return server.NewJSStreamStoreFailedError(server.ErrMaxMsgsPerSubject)
 	case !b.fits(config, b.queuedBytes+staged.bytes):
 		b.guard.workarounds.Count(workaround.BatchAtLimit)
-		m.RefuseBatch(server.NewJSInsufficientResourcesError())
-	case b.wildcards.batchConflicts(staged.writes):
-		b.guard.workarounds.Count(workaround.ExpectedWildcard)
-		m.RefuseBatch(server.NewJSStreamWrongLastSequenceConstantError())
-	default:
-		b.wildcards.noteCommit(staged.writes)
-		return staged.growth
+		return server.NewJSInsufficientResourcesError()
 	}
-	return growth{}
+	refusal := b.wildcards.checkBatch(staged.writes)
+	b.guard.workarounds.CountIf(refusal != nil, workaround.ExpectedWildcard)
+	return refusal
+}
+
+var errSourcedSubjectRepeated = errors.New("a batch with several messages on a subject that a source also writes " +
+	"could evict stored messages; send one message per subject, or remove the stream's max_msgs and max_bytes")
+
+// repeatsSourcedSubject reports whether the batch has several messages on a subject that a source may write too.
+func (x *batch) repeatsSourcedSubject(config *server.StreamConfig) bool {
+	for subject, count := range x.limitedCounts {
+		if count > 1 && sourceMayWrite(config, subject) {
+			return true
+		}
+	}
+	return false
 }
 
 // exceedsSubjectLimit reports whether a batch would take a subject above limit messages. Subjects with

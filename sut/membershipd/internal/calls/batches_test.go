@@ -11,6 +11,7 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 	"github.com/nats-io/nats.go"
 
+	"github.com/unibus/unibus/sut/membershipd/internal/seam"
 	"github.com/unibus/unibus/sut/membershipd/internal/servertest"
 )
 
@@ -39,6 +40,29 @@ func TestBatchesEvictNothing(t *testing.T) {
 	c.all(map[string]func(*cluster, string){
 		"repeated":    full("", "a"),
 		"transformed": full(`,"subject_transform":{"src":"NAME.z","dest":"NAME.a"}`, "z"),
+		"sourced": func(c *cluster, name string) {
+			c.create(name, batches+`,"max_msgs_per_subject":2,"sources":[{"name":"FIRST","filter_subject":"sourced.a"}]`)
+			ack := c.answer(c.sendBatch(name, "aa"))
+			c.refuses(ack.ToError(), "one message per subject")
+			ack = c.answer(c.sendBatch(name, "abb"))
+			c.check(ack.ToError())
+		},
+		"updated": func(c *cluster, name string) { // the limits arrive in the middle of the batch
+			c.create(name, `,"allow_atomic":true`)
+			send := func(position string, commit ...string) *nats.Msg {
+				header := nats.Header{server.JSBatchId: {name}, server.JSBatchSeq: {position}, server.JSBatchCommit: commit}
+				reply, err := c.js.Conn().RequestMsg(&nats.Msg{Subject: name + ".a", Header: header}, servertest.WaitTimeout)
+				c.check(err)
+				return reply
+			}
+			c.publish(name, "z")
+			send("1")
+			c.check(c.edit(name, batches+`,"max_msgs_per_subject":1`))
+			c.everywhere(name, "has the limits", func(m seam.Machine) bool { return m.Config().DiscardNewPer })
+			if reply := send("2", "1"); !strings.Contains(string(reply.Data), "incomplete") {
+				c.Errorf("a batch that was not counted gets %s", reply.Data)
+			}
+		},
 		"pipelined": func(c *cluster, name string) {
 			c.create(name, batches+`,"max_msgs_per_subject":5`)
 			c.publish(name, "z")

@@ -49,6 +49,7 @@ type Guard struct {
 
 	budget        atomic.Pointer[accountBudget] // disk space; nil until EnforceBudget
 	storageLimits atomic.Pointer[storageLimits] // nil until measureStorageLimits has run
+	nodeLimits    seam.NodeLimits               // lifted while an atomic batch is stored
 	assigner      atomic.Pointer[seam.Assigner] // nil until Start
 	sysConn       atomic.Pointer[nats.Conn]     // in the system account; nil until Start
 	// forcedScans is the number of upcoming ticks that scan the assignments even if the node is healthy.

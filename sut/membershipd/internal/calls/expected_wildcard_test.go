@@ -1,12 +1,19 @@
 package calls_test
 
 import (
+	"context"
 	"fmt"
+	"slices"
 	"strconv"
+	"strings"
 	"testing"
+	"time"
 
 	"github.com/nats-io/nats-server/v2/server"
 	"github.com/nats-io/nats.go"
+
+	"github.com/unibus/unibus/sut/await"
+	"github.com/unibus/unibus/sut/membershipd/internal/seam"
 )
 
 //workaround:test expected-wildcard
@@ -76,5 +83,78 @@ func TestAWildcardConditionSeesConcurrentWrites(t *testing.T) {
 				c.Errorf("a retry of a stored message gets %v", ack.Error)
 			}
 		},
+	})
+}
+
+// sendExpectingNone publishes a message that expects no message for filter, and does not wait for the answer.
+func (c *cluster) sendExpectingNone(subject, filter string) *nats.Subscription {
+	answer, err := c.js.Conn().SubscribeSync(nats.NewInbox())
+	c.check(err)
+	c.everyNodeKnows(subject)
+	c.check(c.js.Conn().PublishMsg(&nats.Msg{Subject: subject, Reply: answer.Subject,
+		Header: nats.Header{server.JSExpectedLastSubjSeqSubj: {filter}, server.JSExpectedLastSubjSeq: {"0"}}}))
+	return answer
+}
+
+// The conditional publish waits in the stream's queue while the schedule fires, and nothing is applied until the server
+// has checked the condition.
+//
+//workaround:test expected-wildcard
+func TestAScheduleDoesNotOvertakeAWildcardCondition(t *testing.T) {
+	const name, firesAfter = "S", time.Second
+	c := newCluster(t, true)
+	c.create(name, `,"subjects":["S.>"]`+schedules)
+	c.write("S.schedule", nats.Header{server.JSScheduleTarget: {"S.order.expired"},
+		server.JSSchedulePattern: {"@at " + time.Now().Add(firesAfter).UTC().Format(time.RFC3339Nano)}})
+	var leader seam.Machine
+	c.until("the stream has a leader", func() bool {
+		return slices.ContainsFunc(c.servers, func(srv *server.Server) (ok bool) {
+			leader, ok = seam.FindStream(srv, "BUS", name)
+			return ok && leader.Leads()
+		})
+	})
+	queue := leader.Intake()
+	queue.Claim()
+	answer := c.sendExpectingNone("S.order.paid", "S.order.*")
+	c.until("the publish is queued", func() bool { return queue.Claim() > 0 })
+	func() {
+		leader.IsolationLock().RLock()
+		defer leader.IsolationLock().RUnlock()
+		ctx, cancel := context.WithTimeout(c.Context(), 3*firesAfter)
+		defer cancel()
+		await.Until(ctx, time.Millisecond, func() bool { return leader.InFlight("S.order.expired") })
+		queue.Release()
+		c.until("the condition is checked", func() bool { return leader.PendingArrivals() == 0 })
+	}()
+	if ack := c.answer(answer); ack.Error == nil && ack.Sequence != 2 {
+		c.Errorf("the publish is stored at %d, after the scheduled message that it did not expect", ack.Sequence)
+	}
+	c.everywhere(name, "has the scheduled message", func(m seam.Machine) bool {
+		_, err := m.Store().LoadLastMsg("S.order.expired", nil)
+		return err == nil
+	})
+}
+
+//workaround:test expected-wildcard
+func TestAWildcardConditionOnSourcedSubjectsIsRefused(t *testing.T) {
+	publishes := func(source, more string, refused bool) func(*cluster, string) {
+		return func(c *cluster, name string) {
+			source := strings.ReplaceAll(source, "NAME", name)
+			c.create(name, `,"sources":[{"name":"FIRST"`+source+`}]`+more)
+			ack := c.answer(c.sendExpectingNone(name+".a", name+".*"))
+			if refused {
+				c.refuses(ack.ToError(), "literal subject")
+			} else {
+				c.check(ack.ToError())
+			}
+		}
+	}
+	newCluster(t, true).all(map[string]func(*cluster, string){
+		"unfiltered": publishes("", "", true),
+		"R1":         publishes("", `,"num_replicas":1`, false),
+		"filtered":   publishes(`,"filter_subject":"other.>"`, "", false),
+		"into":       publishes(`,"subject_transforms":[{"src":"other.*","dest":"NAME.{{wildcard(1)}}"}]`, "", true),
+		"computed":   publishes(`,"subject_transforms":[{"src":"other.*","dest":"$1.a"}]`, "", true),
+		"elsewhere":  publishes(`,"subject_transforms":[{"src":"NAME.*","dest":"other.{{wildcard(1)}}"}]`, "", false),
 	})
 }

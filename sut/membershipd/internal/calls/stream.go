@@ -27,9 +27,10 @@ type stream struct {
 	name        string
 	workarounds *workaround.Set
 	log         *slog.Logger
-	replica     seam.Machine                // the server's stream
-	mirror      atomic.Pointer[mirror]      // nil until this node has led the stream as a replicated mirror
-	nodes       atomic.Pointer[space.Nodes] // the nodes that have replicas; see cacheNodes
+	replica     seam.Machine                    // the server's stream
+	mirror      atomic.Pointer[mirror]          // nil until this node has led the stream as a replicated mirror
+	nodes       atomic.Pointer[space.Nodes]     // the nodes that have replicas; see cacheNodes
+	wildcards   atomic.Pointer[wildcardChecker] // nil unless the workaround ExpectedWildcard is installed
 
 	once            sync.Once   // runs installWorkarounds
 	opened          atomic.Bool // installWorkarounds has set the fields from store to isolationLock

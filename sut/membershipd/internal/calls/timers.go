@@ -74,7 +74,14 @@ func (s *stream) expireLast(t seam.TimerPublisher, subject string) uint64 {
 // or until this replica no longer leads. If removingSeq is not 0, it first waits for the removal of that
 // sequence to make room.
 func (s *stream) fireInOrder(writes sync.Locker, t seam.TimerPublisher, m seam.TimerMessage, removingSeq uint64) error {
+	// The message must not overtake a queued publish whose condition it would change; see expected_wildcard.go.
+	wildcards, subject := s.wildcards.Load(), storedSubject(s.replica.Config().SubjectTransform, m.Subject)
+	published := wildcards.announceTimer(subject)
+	defer published()
 	for poll := time.Tick(commitPollInterval); t.Leads(); <-poll {
+		if wildcards.awaitsCheck(subject) {
+			continue
+		}
 		if decided, err := s.tryFire(writes, t, m, removingSeq); decided {
 			return err
 		}

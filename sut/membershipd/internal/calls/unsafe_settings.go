@@ -53,14 +53,6 @@ var unsafeSettings = []unsafeSetting{{
 	workaround: workaround.MirrorDiscard,
 	present:    mirrorRejectsWhenFull,
 	refusal:    "a replicated mirror with the discard policy new would ignore its limits; " + mirrorAlternative,
-}, {
-	// A source's messages bypass the inbound queue, so the check of a batch's commit (batches.go) cannot count them.
-	workaround: workaround.BatchEvicts,
-	present: func(c *server.StreamConfig) bool {
-		return c.AllowAtomicPublish && len(c.Sources) > 0 && rejectsAtSubjectLimit(c) && rejectsAtStreamLimit(c)
-	},
-	refusal: "with sources, discard_new_per_subject and a limit on the whole stream, an atomic batch could evict " +
-		"stored messages; remove allow_atomic, or remove max_msgs and max_bytes",
 }}
 
 const mirrorAlternative = "use the discard policy old, or remove max_msgs, max_bytes and discard_new_per_subject"

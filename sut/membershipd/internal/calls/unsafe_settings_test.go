@@ -58,11 +58,6 @@ func TestMirrorsThatRejectMessagesAreRefused(t *testing.T) {
 	})
 }
 
-//workaround:test batch-evicts
-func TestBatchesThatASourceCanOvertakeAreRefused(t *testing.T) {
-	newCluster(t, true).refusesOnlyNew("S", batches+`,"max_msgs_per_subject":2`, `,"sources":[{"name":"FIRST"}]`)
-}
-
 // refusesOnlyNew checks that no stream can gain the unsafe settings, and that a stream that has them stays manageable.
 func (c *cluster) refusesOnlyNew(name, base, unsafe string) {
 	c.Helper()

@@ -42,11 +42,17 @@ func (m Machine) OnArrivals(f func(Arrival)) {
 
 // PendingArrivals returns how many of the most recent arrivals the stream may not have proposed, stored, rejected or
 // dropped yet.
-func (m Machine) PendingArrivals() int {
+func (m Machine) PendingArrivals() (pending int) {
+	m.BetweenArrivals(func(n int) { pending = n })
+	return pending
+}
+
+// BetweenArrivals calls f with the result of [Machine.PendingArrivals], while no callback of [Machine.OnArrivals] runs.
+func (m Machine) BetweenArrivals(f func(pending int)) {
 	queue := *streamIn.of(m.stream)
 	inQueue.lock.of(queue).Lock()
 	defer inQueue.lock.of(queue).Unlock()
-	return unfinishedIn(queue)
+	f(unfinishedIn(queue))
 }
 
 // proposed returns the number of messages with this subject that the stream has proposed but may not have stored yet.
