@@ -66,6 +66,8 @@ type Guard struct {
 	heldLogs sync.Map
 	// restoreMarkers maps a streamName to the path of the file that marks its restore as unfinished.
 	restoreMarkers sync.Map
+	// liftedMaxAges maps a streamName to the time.Duration that its restore has left out; see max_age_on_restore.go.
+	liftedMaxAges sync.Map
 	// pendingRestores protects the consumers that the meta group has not assigned yet.
 	pendingRestores pendingRestores
 	// restoreResponders maps a streamName to the func(seam.APIResponse) that sends the final response to its restore.

@@ -36,6 +36,7 @@ const restoreMarkerDir = "__snapshots__/unfinished"
 func (g *Guard) markRestore(name streamName) {
 	g.workarounds.Count(workaround.RestoreCommit)
 	uploadEnded := g.pendingRestores.begin(name)
+	g.liftMaxAge(name)
 	if g.hasFiles(name) {
 		uploadEnded()
 		return // the files predate this restore, and must not be deleted with it
@@ -67,8 +68,8 @@ func (g *Guard) completeRestore(name streamName) {
 		return
 	}
 	node := g.raftNodeOf(name)
-	var err error
-	if node == nil {
+	err := g.restoreMaxAge(name, s)
+	if err == nil && node == nil {
 		err = s.saveConsumers()
 	}
 	if err == nil {
@@ -96,8 +97,10 @@ func (g *Guard) completeRestore(name streamName) {
 func (g *Guard) withholdRestoreResponse(answer seam.APIResponse) bool {
 	var info struct{ Config struct{ Name string } }
 	_ = json.Unmarshal([]byte(answer.Body), &info) // after an error the name is empty, and matches no restore
-	send, isRestore := g.restoreResponders.LoadAndDelete(streamName{answer.Account.Name, info.Config.Name})
+	name := streamName{answer.Account.Name, info.Config.Name}
+	send, isRestore := g.restoreResponders.LoadAndDelete(name)
 	if isRestore {
+		answer.Body = g.withLiftedMaxAge(name, answer.Body)
 		go send.(func(seam.APIResponse))(answer)
 	}
 	return isRestore

@@ -183,3 +183,26 @@ func unlessGone(err error) error {
 	}
 	return err
 }
+
+// LiftMaxAge makes the restore that has just begun create its stream without max_age, and returns the stream's real
+// max_age. Only a hook for [RestoreBegins] may call it.
+//
+// The restore already has a pointer to the assignment's configuration, but reads it only at the first chunk. So the
+// assignment gets a copy, and the original is changed.
+func (a Assignment) LiftMaxAge() time.Duration {
+	config := saConfig.of(a.sa)
+	forRestore := *config
+	*config = new(*forRestore)
+	forRestore.MaxAge = 0
+	return (*config).MaxAge
+}
+
+// SetMaxAge changes max_age on this replica only, and removes the messages that have expired.
+func (m Machine) SetMaxAge(age time.Duration) error {
+	streamLock.of(m.stream).Lock()
+	streamConfigLock.of(m.stream).Lock()
+	streamConfig.of(m.stream).MaxAge = age
+	streamConfigLock.of(m.stream).Unlock()
+	streamLock.of(m.stream).Unlock()
+	return m.Store().UpdateConfig(new(m.Config()))
+}
