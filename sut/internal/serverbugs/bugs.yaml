@@ -2572,7 +2572,7 @@ bugs:
 - id: last-deleted
   what: deliver policy last starts at the first message if all matches were removed from the filter's last block
   link: docs/known-bugs.md#last-deleted
-  releases: [v2.15.3..]
+  releases: [v2.15.3..v2.15.4]
 
 - id: queue-refiltered
   what: a cluster accepts an update that makes the filters of two work queue consumers overlap

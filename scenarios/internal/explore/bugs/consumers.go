@@ -14,14 +14,14 @@ func consumerBugs() []Bug {
 	// consumer + `x` matches a consumer with the option x.
 	const consumer = `^Consumer \w+ \[` + laterInBrackets
 	return []Bug{{
-		ID: "filter-ignored", Membershipd: true,
+		ID: "filter-ignored",
 		Signatures: []Signature{
 			{Name: `model-allows-(not-selected|consumer-miscounted)`, Text: []string{
 				consumer + `deliver_last_per_subject` + laterInBrackets + `filter_subject`,
 				`, file` + laterInBrackets + `(sources|subject_transform)`}},
 		},
 	}, {
-		ID: "last-deleted", Membershipd: true,
+		ID: "last-deleted",
 		Signatures: []Signature{
 			{Name: `model-allows-(not-selected|consumer-miscounted)`,
 				Text:     []string{consumer + `deliver_last, ` + laterInBrackets + `filter_subject`, `, file`},
@@ -57,13 +57,13 @@ func consumerBugs() []Bug {
 				Text: []string{consumer + `ack_all`, `A later message may have been removed`}},
 		},
 	}, {
-		ID: "paced-skip", Membershipd: true,
+		ID: "paced-skip",
 		Signatures: []Signature{
 			{Name: `model-allows-consumer-skipped`,
 				Text: []string{consumer + `replay_original` + laterInBrackets + `fault`, `delivered 0 times`}},
 		},
 	}, {
-		ID: "paced-redelivery", Membershipd: true,
+		ID: "paced-redelivery",
 		Signatures: []Signature{
 			{Name: `model-allows-acked-redelivered`, Text: []string{consumer + `replay_original`, `holding the message back`}},
 		},

@@ -146,7 +146,7 @@ func streamBugs() []Bug {
 			{Name: `assertions-hold-assertion-failed`, Text: []string{`last msgid mismatch`}},
 		},
 	}, {
-		ID: "expected-wildcard", Membershipd: true,
+		ID: "expected-wildcard",
 		Signatures: []Signature{
 			{Name: `model-allows-condition-ignored`, Text: []string{replicatedStream + `.* its wildcard filter was at`}},
 		},
@@ -207,7 +207,7 @@ func streamBugs() []Bug {
 				Logs: []string{`update failed for '\w+ > STREAM'.*scheduling cannot use discard new`}},
 		},
 	}, {
-		ID: "batch-at-limit", Membershipd: true, Damages: true,
+		ID: "batch-at-limit", Damages: true,
 		Signatures: []Signature{
 			{Name: `model-allows-(batch-.*|sequence-reused)`,
 				Text: []string{`\[R1, ` + laterInBrackets + `allow_atomic`}, Logs: storageFull},

@@ -105,7 +105,7 @@ var table = [...]Workaround{
 	LiftLimitsOnOpen: {
 		Name: "open-limits", Harm: Loss, BugIDs: []string{"never-expires", "rollup-crash"},
 		Bug: "Opening a store expires messages with `Nats-TTL: never`, applies limits in the wrong order, and " +
-			"leaves an interrupted rollup unfinished.",
+			"leaves an interrupted rollup unfinished. Restoring a snapshot from before 2.15 expires such messages too.",
 	},
 	KeepUnloggedMessages: {
 		Name: "sent-snapshot", Harm: Loss, BugIDs: []string{"scaled"},
@@ -175,14 +175,14 @@ var table = [...]Workaround{
 		Kept: "2.15.3 misreads the fix's Raft entry in the same way, as a follower or after a rollback.",
 	},
 	PacedSkip: {
-		Name: "paced-skip", Harm: Loss, BugIDs: []string{"paced-skip"},
+		Name: "paced-skip", Harm: Loss, BugIDs: []string{"paced-skip", "paced-redelivery"},
 		Bug: "A message that is delayed by a rate limit or by replay policy `original` counts as delivered after a " +
-			"purge or another ack.",
+			"purge or another ack. A delayed redelivery is sent although the message was acknowledged meanwhile.",
 	},
 	ConsumerStart: {
-		Name: "consumer-start", Harm: Loss, BugIDs: []string{"listed-unacked"},
+		Name: "consumer-start", Harm: Loss, BugIDs: []string{"listed-unacked", "filter-ignored"},
 		Bug: "A consumer with a start time and several filters skips messages. With `last_per_subject`, one " +
-			"message is not redelivered after an election.",
+			"message is not redelivered after an election, and filters that cover the stream's subjects are ignored.",
 	},
 	SourceSkip: {
 		Name: "source-skip", Harm: Loss,
@@ -203,7 +203,7 @@ var table = [...]Workaround{
 	},
 	ExpectedWildcard: {
 		Name: "expected-wildcard", Harm: Loss, BugIDs: []string{"expected-wildcard"},
-		Bug: "A replicated stream overlooks concurrent publishes when it checks the last sequence of a wildcard filter.",
+		Bug: "A replicated stream overlooks concurrent writes when it checks the last sequence of a wildcard filter.",
 	},
 	MirrorDiscard: {
 		Name: "mirror-discard", Harm: Loss, BugIDs: []string{"mirror-shifted", "mirror-unlimited"},
