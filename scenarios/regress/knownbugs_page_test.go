@@ -119,11 +119,11 @@ func generateTables(t *testing.T) map[string]string {
 
 func (f findingsFile) remainingTable() string {
 	if len(f.Remaining) == 0 {
-		return "`membershipd` prevents each known nats-server bug that loses data, or refuses the call that would cause it,\n" +
-			"with the exceptions in this section.\n"
+		return "`membershipd` prevents each known nats-server bug that loses data, or refuses the call that would " +
+			"cause it,\nwith the exceptions in this section.\n"
 	}
-	table := "`membershipd` inherits the following bugs from nats-server, and does not prevent every case of them. Each\n" +
-		"bug affects you only in the situation that its row describes.\n\n"
+	table := "`membershipd` inherits the following bugs from nats-server, and does not prevent every case of them. " +
+		"Each\nbug affects you only in the situation that its row describes.\n\n"
 	table += tableHead("Bug", "When it happens", "What goes wrong", "Partial workaround")
 	for _, r := range f.Remaining {
 		name := link(r.Name, findingPath("open", r.Name)) // TestManual checks that the file exists

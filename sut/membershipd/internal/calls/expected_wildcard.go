@@ -25,8 +25,8 @@ import (
 // client gets the error that the server gives for a literal subject: 10164. Stored messages are left to the server.
 //
 // Two kinds of writes bypass the inbound queue, and could overtake a publish that has passed the check:
-//   - A delete marker or a scheduled message waits until no queued condition matches it (timers.go). Meanwhile it counts
-//     as a queued publish, so that new conditions cannot delay it forever.
+//   - A delete marker or a scheduled message waits until no queued condition matches it (timers.go). Meanwhile it
+//     counts as a queued publish, so that new conditions cannot delay it forever.
 //   - A source cannot be made to wait, so a condition that a source's message could match is refused.
 
 // A write is one message that a client has published.
@@ -50,8 +50,8 @@ type queuedWrite struct {
 	batch  []write // set for the commit of an atomic batch
 }
 
-// wildcardChecker checks the conditions with wildcards for one stream. The lock of the stream's inbound queue guards it:
-// the stream holds that lock while it reports an arriving message.
+// wildcardChecker checks the conditions with wildcards for one stream. The lock of the stream's inbound queue
+// guards it: the stream holds that lock while it reports an arriving message.
 type wildcardChecker struct {
 	stream *stream
 	queued []queuedWrite // one entry for each message in the stream's inbound queue, oldest first
