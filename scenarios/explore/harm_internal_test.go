@@ -40,7 +40,7 @@ func TestASharedLossIsKnownOnlyInItsSituation(t *testing.T) {
 	for _, c := range []struct{ code, detail, known string }{
 		{"copy-differs", "Stream M [R1, file, discard_new, mirror] has another message there.", "mirror-shifted"},
 		{"copy-differs", "Stream M [R3, file, discard_new, mirror] has another message there.", ""},
-		{"condition-ignored", "Stream S [R3, file] expected 0, and its wildcard filter was at 1.", "expected-wildcard"},
+		{"condition-ignored", "Stream S [R3, file] expected 0, and its wildcard filter was at 1.", ""},
 		{"condition-ignored", "Stream S [R3, file] expected 0, and its subject was at 1.", ""},
 	} {
 		r := Result{build: "membershipd"}

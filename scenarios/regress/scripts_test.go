@@ -13,7 +13,7 @@ import (
 var update = flag.Bool("update", false, "rewrite docs/known-bugs.md and, with the tag long, the findings in testdata")
 
 // inherited are the bugs with a script that membershipd has too.
-var inherited = []string{"batch-at-limit", "filter-ignored", "paced-redelivery"}
+var inherited []string
 
 // scripts yields the findings in testdata/scripts, each with its bug ID.
 func scripts(t *testing.T) iter.Seq2[string, explore.Finding] {

@@ -8,42 +8,7 @@
 
 # Bugs of nats-server or nats.go that can still lose data in membershipd. The name is a bug in bugs.yaml or an open
 # finding. The workaround, if there is one, prevents the other cases of the bug.
-remaining:
-
-- name: paced-skip
-  workaround: paced-skip
-  when: >-
-    A consumer is delaying a message because of its rate limit or replay policy `original`, and its node restarts.
-    A purge or an expiry happened within a second of the restart, or of the previous delivery.
-  what: The consumer's ack floor may already cover the delayed message, so the consumer skips it.
-
-- name: start-time-filters
-  workaround: consumer-start
-  when: >-
-    You create an ephemeral consumer with one replica, a start time and several filters while its node is starting or
-    catching up.
-  what: The consumer can skip its first messages. Make the consumer durable, or give it a start sequence.
-
-- name: expected-wildcard
-  workaround: expected-wildcard
-  when: >-
-    A publish to a replicated stream has a wildcard in `Nats-Expected-Last-Subject-Sequence-Subject`. While the publish
-    waits in the stream's queue, a source, a schedule or a delete marker writes to a matching subject.
-  what: The check ignores that write, so the publish can succeed.
-
-- name: batch-at-limit
-  workaround: batch-at-limit
-  when: >-
-    A stream with one replica commits an atomic batch just as other writes use up `--max-store`, `--max-memory` or the
-    storage limit for all streams.
-  what: The batch is not acknowledged, but part of it stays in the stream.
-
-- name: never-expires
-  workaround: open-limits
-  when: You run `nats stream restore` on a snapshot that was taken before nats-server 2.15.
-  what: >-
-    `max_age` removes messages that have `Nats-TTL: never`. Restore without `max_age` and set it afterwards, or use
-    `membershipd move`.
+remaining: []
 
 # Failures of membershipd that are not confirmed as fixed, one for each file in open/.
 open:
@@ -139,18 +104,6 @@ open:
   why: >-
     One node is down, and another needs up to a second for each fsync. The readiness probe may take 3.5 s, but a
     control API request only 2 s.
-
-- name: sourced-stays
-  what: An interest stream keeps an acknowledged message that came from a source.
-  cause: inferred
-  why: >-
-    As in `filter-ignored`, another consumer's filter equals the stream's subjects, so the server waits for that
-    consumer's ack too.
-
-- name: start-time-filters
-  what: An ephemeral consumer with a start time and several filters skips its first messages.
-  cause: traced
-  why: nats-server's `selectStartingSeqNo` chooses the wrong start sequence.
 
 - name: stored-twice
   what: An interest stream stores the same message ID twice after it was scaled.
@@ -271,14 +224,13 @@ notes:
   early-redelivery: {cause: traced, shared: true}
   emptied-store: {cause: inferred}
   expected-id: {text: "`Nats-Expected-Last-Sequence` is safe."}
-  filter-ignored: {shared: true}
   kill-unsynced: {cause: traced}
   lame-duck: {documented: true}
-  last-deleted: {cause: traced, shared: true}
+  last-deleted: {cause: traced}
   memory-leaderless: {cause: inferred}
   mirror-reads: {text: "On membershipd, a mirror answers only [if you ask for it](clients.md#reads)."}
   orphan-consumers: {cause: traced, shared: true, text: An interest stream keeps that consumer's messages meanwhile.}
-  paced-redelivery: {shared: true, text: A rate limit has the same effect.}
+  paced-redelivery: {text: A rate limit has the same effect.}
   pending-replayed: {cause: inferred}
   placement:
     text: >-

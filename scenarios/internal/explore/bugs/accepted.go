@@ -35,9 +35,9 @@ func Accepted(f Failure, options string) bool {
 	})
 }
 
-// MayExcuseLoss reports whether the known bug id may excuse a loss on membershipd. These two bugs occur without
-// any fault, and are no more frequent on membershipd than on nats-server.
-func MayExcuseLoss(id string) bool { return id == "expected-wildcard" || id == "mirror-shifted" }
+// MayExcuseLoss reports whether the known bug id may excuse a loss on membershipd. This bug occurs without any
+// fault, and is no more frequent on membershipd than on nats-server.
+func MayExcuseLoss(id string) bool { return id == "mirror-shifted" }
 
 func hasAll(have, wanted []string) bool {
 	return !slices.ContainsFunc(wanted, func(w string) bool { return !slices.Contains(have, w) })
