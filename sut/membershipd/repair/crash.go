@@ -62,7 +62,11 @@ func (g *Guard) recoverGroupCommits(streams []store.Stream) error {
 		if err != nil {
 			return err
 		}
-		if cut > 0 {
+		batchCut, err := s.RecoverBatch() // an atomic batch shares one fsync too
+		if err != nil {
+			return err
+		}
+		if cut += batchCut; cut > 0 {
 			g.log.Warn("truncated the unacknowledged remainder of an interrupted write", "stream", s.Target(), "bytes", cut)
 		}
 	}

@@ -44,8 +44,12 @@ type Guard struct {
 	failOn      func(error)
 	reads       *readForwarder // takes direct gets to the stream leader
 
-	mu      sync.Mutex
-	streams map[streamName]*stream // guarded by mu; see streamFor
+	mu            sync.Mutex
+	streams       map[streamName]*stream // guarded by mu; see streamFor
+	batchStandIns []seam.StandIn         // guarded by mu; see batch_recovery.go
+
+	// resumedBatches maps a streamName to the func() that ends the recovery of its atomic batch.
+	resumedBatches sync.Map
 
 	budget        atomic.Pointer[accountBudget] // disk space; nil until EnforceBudget
 	storageLimits atomic.Pointer[storageLimits] // nil until measureStorageLimits has run
@@ -136,6 +140,7 @@ func (g *Guard) openedStream(name streamName) *stream {
 // last, so call Start before any other use of seam.Intercept. sys is a connection in the system
 // account.
 func (g *Guard) Start(ctx context.Context, tasks *sync.WaitGroup, sys *nats.Conn, nodeHealthy func() bool) error {
+	g.deleteBatchStandIns()
 	assigner, raft := seam.AssignerOf(g.srv), seam.RaftOf(g.srv)
 	if assigner == nil || raft == nil {
 		return nil // the server is shutting down

@@ -46,6 +46,8 @@ func (g *Guard) hooks() []hook {
 	// A stand-in is a hidden consumer that makes an interest stream keep another consumer's messages.
 	standIn := func(e seam.Event) { g.syncStandIns(nameOf(e), e.Consumer) }
 	return []hook{
+		{seam.BatchResumes, workaround.BatchAtLimit, g.prepareBatchRecovery},
+		{seam.StreamOpened, workaround.BatchAtLimit, byName(g.finishBatchRecovery)},
 		// Before it replays the Raft log, the server looks up the start of the duplicate window by time.
 		{seam.StreamOpened, workaround.BlockTimes, g.withStream((*stream).fixBlockTimes)},
 		{seam.StreamFailed, workaround.UnstartedLog, byName(g.keepStreamLog)},

@@ -60,7 +60,6 @@
 //
 // # Limits
 //
-//   - A power failure during the commit of an atomic batch can keep part of the batch, which was not acknowledged.
 //   - The counts in stream lists, consumer info and monitoring can be one group ahead of the disk.
 //   - After a power failure, the grouping file and the record of the synced end ([mark.End]) can lag by the kernel's
 //     writeback delay, about 30 s on Linux. If the disk has also zeroed a sector of such a recent record in the block's

@@ -28,6 +28,7 @@ const (
 	RouteClosedByPeer // the other node has closed a route during a write
 
 	StreamOpening         // the starting server has read a stream's metadata, and opens its store next
+	BatchResumes          // the starting server stores the rest of an atomic batch that a crash interrupted next
 	StreamOpened          // the server has opened the stream's store, and starts its Raft group next
 	StreamStarts          // the stream's Raft group is running, and this goroutine applies its log next
 	StreamLeads           // this node has won a stream's election

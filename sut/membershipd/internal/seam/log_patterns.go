@@ -47,6 +47,8 @@ var logPatterns = []logPattern{
 
 	// The two leading spaces tell the opening of a stream at startup from a client's restore (RestoreBegins).
 	{StreamOpening, atNotice, fromServer, "  Starting restore for stream '%s > %s'", []arg{argAccount, argStream}},
+	{BatchResumes, atNotice, fromServer, "  Restoring partial batch write for stream '%s > %s' (seq %d to %d)",
+		[]arg{argAccount, argStream, argUnused, argUnused}},
 	{StreamOpened, atNotice, fromServer, "  Restored %s messages for stream '%s > %s' in %v",
 		[]arg{argUnused, argAccount, argStream, argUnused}},
 	{StreamStarts, atDebug, fromServer, "Starting stream monitor for '%s > %s' [%s]",

@@ -20,6 +20,7 @@ var callers = map[Kind]string{
 	RouteDialFailed:       "(*Server).connectToRoute",
 	RouteClosedByPeer:     "(*client).flushOutbound",
 	StreamOpening:         "(*Account).EnableJetStream",
+	BatchResumes:          "(*Account).EnableJetStream",
 	StreamOpened:          "(*Account).EnableJetStream",
 	StreamLeads:           "(*jetStream).processStreamLeaderChange",
 	StreamFailed:          "(*jetStream).processClusterCreateStream",

@@ -3,6 +3,7 @@ package seam
 import (
 	"bytes"
 	"encoding/json"
+	"fmt"
 	"strings"
 
 	"github.com/nats-io/nats-server/v2/server"
@@ -201,4 +202,30 @@ func storeUnreplicated(s *stream, subject, reply string, header, body []byte, so
 		takeIsolationLock  = true
 	)
 	return processMsg(s, subject, reply, header, body, lastSeq, timestamp, nil, sourced, takeIsolationLock)
+}
+
+// streamActive is true while the stream is subscribed to its subjects, which in a cluster begins with its election.
+var streamActive = find[stream, bool]("active")
+
+// AcceptWrites makes a stream without a Raft log store the messages that the server passes to it, which it otherwise
+// drops until it leads. Call undo before the stream can become the leader, or it will not subscribe to its subjects.
+func (m Machine) AcceptWrites() (undo func()) {
+	swap := func(active bool) (was bool) {
+		streamLock.of(m.stream).Lock()
+		defer streamLock.of(m.stream).Unlock()
+		was, *streamActive.of(m.stream) = *streamActive.of(m.stream), active
+		return was
+	}
+	was := swap(true)
+	return func() { swap(was) }
+}
+
+// MissingFromBatch returns the number of messages that the server is about to store at a [BatchResumes] event.
+func (e Event) MissingFromBatch() uint64 {
+	var from, to uint64
+	positions := e.Line[strings.LastIndexByte(e.Line, '(')+1:]
+	if _, err := fmt.Sscanf(positions, "seq %d to %d)", &from, &to); err != nil || to < from {
+		return 0
+	}
+	return to - from + 1
 }

@@ -199,7 +199,8 @@ var table = [...]Workaround{
 	},
 	BatchAtLimit: {
 		Name: "batch-at-limit", Harm: Loss, BugIDs: []string{"batch-at-limit"},
-		Bug: "A stream with one replica keeps part of an atomic batch that reaches a storage limit.",
+		Bug: "A stream with one replica keeps part of an atomic batch that reaches a storage limit, or that a crash " +
+			"interrupts.",
 	},
 	ExpectedWildcard: {
 		Name: "expected-wildcard", Harm: Loss, BugIDs: []string{"expected-wildcard"},
