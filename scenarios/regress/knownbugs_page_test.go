@@ -106,7 +106,7 @@ func generateTables(t *testing.T) map[string]string {
 	}
 	return map[string]string{
 		"remaining":   findings.remainingTable(),
-		"open-losses": openTable(openLosses),
+		"open-losses": openLossesTable(openLosses),
 		"shared":      findings.sharedTable(shared),
 		"open":        openTable(openOthers),
 		"reproduced":  findings.reproducedTable(t),
@@ -115,6 +115,14 @@ func generateTables(t *testing.T) map[string]string {
 		"older":       findings.olderTable(),
 		"upstream":    findings.upstreamTable(upstream),
 	}
+}
+
+func openLossesTable(losses []openFinding) string {
+	if len(losses) == 0 {
+		return "No [finding](#open-findings) with data loss in `membershipd` is open.\n"
+	}
+	return "These [findings](#open-findings) have lost data in `membershipd`, and are not confirmed as fixed.\n\n" +
+		openTable(losses)
 }
 
 func (f findingsFile) remainingTable() string {
