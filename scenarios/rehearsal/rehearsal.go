@@ -73,24 +73,34 @@ func Scenario() engine.Scenario {
 	}
 }
 
+// asWanted claims that each of at least min calls of [measure] about what has found the wanted value.
+func asWanted(id, text, what string, min int) reports.Claim {
+	return engine.Claim(id, text, check.Measured{Names: []string{checked + what}, Min: min,
+		Same: [][2]string{{"is", "wanted"}}})
+}
+
+// gap claims that writes continue between the marks from and to.
+func gap(id, text, from, to string, seconds float64) reports.Claim {
+	claim := fmt.Sprintf("Writes continue %s: the longest time without an acknowledged publish is below %g s.", text,
+		seconds)
+	return engine.Claim(id, claim,
+		check.Availability{Window: engine.Window(from, to), Kinds: []string{string(history.Publish)},
+			Targets: []string{traffic.OrdersStream}, MaxGapSeconds: seconds, MinOK: 50})
+}
+
+func runbookWorks(r *engine.Run) reports.Claim {
+	return commands(r, "runbook-works", "Every command of the runbook succeeds.", succeeds, check.Exactly("exit", 0))
+}
+
+// commands claims that all steps with the verb have run, and that their exit codes are within the bound.
+func commands(r *engine.Run, id, text, verb string, exit check.Bound) reports.Claim {
+	return engine.Claim(id, text, check.Measured{Names: []string{verb}, Min: countSteps(r, verb),
+		Bounds: []check.Bound{exit}})
+}
+
 func claims(r *engine.Run) []reports.Claim {
 	measured := func(id, text, what string, min int, bounds ...check.Bound) reports.Claim {
 		return engine.Claim(id, text, check.Measured{Names: []string{checked + what}, Min: min, Bounds: bounds})
-	}
-	asWanted := func(id, text, what string, min int) reports.Claim {
-		return engine.Claim(id, text, check.Measured{Names: []string{checked + what}, Min: min,
-			Same: [][2]string{{"is", "wanted"}}})
-	}
-	gap := func(id, text, from, to string, seconds float64) reports.Claim {
-		claim := fmt.Sprintf("Writes continue %s: the longest time without an acknowledged publish is below %g s.", text,
-			seconds)
-		return engine.Claim(id, claim,
-			check.Availability{Window: engine.Window(from, to), Kinds: []string{string(history.Publish)},
-				Targets: []string{traffic.OrdersStream}, MaxGapSeconds: seconds, MinOK: 50})
-	}
-	commands := func(id, text, prefix string, exit check.Bound) reports.Claim {
-		return engine.Claim(id, text, check.Measured{Names: []string{prefix}, Min: countSteps(r, prefix),
-			Bounds: []check.Bound{exit}})
 	}
 	restored := "After a restore the cluster has the messages and users of the backup, and nothing newer."
 	if r.Plan.Revision >= safeDefaultsRevision {
@@ -98,8 +108,8 @@ func claims(r *engine.Run) []reports.Claim {
 			"deleted. With --old-access it also has the users of the backup, and nothing newer."
 	}
 	cs := []reports.Claim{
-		commands("runbook-works", "Every command of the runbook succeeds.", succeeds, check.Exactly("exit", 0)),
-		commands("refusals", "Commands reject a host list with placeholders, a build without a proof, an existing user "+
+		runbookWorks(r),
+		commands(r, "refusals", "Commands reject a host list with placeholders, a build without a proof, an existing user "+
 			"name with a different key, an installation on running hosts, and a restart while another node is "+
 			"down.", refuses, check.AtLeast("exit", 1)),
 		measured("dry-run", "A dry run of the installation leaves no file on any host.", "files after the dry run", 3,
