@@ -21,6 +21,8 @@ const (
 	manyClients = 64
 	capacity    = 1000 // message limit of the "full" stream, and number of keys in a bucket
 	warmUpOps   = 6    // per client
+
+	workerConsumer = "worker" // the durable consumer of a work queue
 )
 
 var payload = make([]byte, 256)
@@ -34,6 +36,7 @@ type load struct {
 	clients, streams int
 	syncs            int // number of consecutive syncs that a durable operation must wait for; 0 for a read
 	config           config
+	leadersApart     bool // the stream and its consumer are led by different nodes; see placeConsumer
 	// setUp sets up the load and returns its operation. Background work stops when the context ends.
 	setUp func(load, context.Context, *target) (operation, error)
 }
@@ -53,9 +56,12 @@ var loads = []load{
 	{name: "kv-get", doc: "read one of 1,000 keys with kv.Get",
 		clients: manyClients, streams: 1, config: config{Replicas: 3, MaxMsgsPerSubject: 1, AllowDirect: true},
 		setUp: load.readers},
-	{name: "queue", doc: "publish, deliver and ack a job of a work queue",
+	{name: "queue", doc: "publish, deliver and ack a job of a work queue; one node leads the stream and the consumer",
 		clients: manyClients, streams: 1, syncs: 2, config: config{Replicas: 3, Retention: jetstream.WorkQueuePolicy},
 		setUp: load.workers},
+	{name: "queue-apart", doc: "the same with the two leaders on different nodes",
+		clients: manyClients, streams: 1, syncs: 2, config: config{Replicas: 3, Retention: jetstream.WorkQueuePolicy},
+		leadersApart: true, setUp: load.workers},
 	{name: "streams", doc: "publish to one of 32 streams",
 		clients: manyClients, streams: 32, syncs: 1, config: config{Replicas: 3}, setUp: load.publishers},
 	{name: "watch", doc: "create and delete the consumer of a watcher, with 8 clients",
@@ -176,6 +182,10 @@ func (l load) readers(ctx context.Context, t *target) (operation, error) {
 // workers starts consuming on each node. Its operation publishes a job, takes any delivered job, and acks that
 // job, waiting for the server's confirmation.
 func (l load) workers(ctx context.Context, t *target) (operation, error) {
+	err := testbed.Retry(ctx, func(ctx context.Context) error { return l.placeConsumer(ctx, t) })
+	if err != nil {
+		return nil, fmt.Errorf("create the consumer and choose its leader: %w", err)
+	}
 	jobs := make(chan jetstream.Msg, l.clients)
 	for _, js := range t.conns {
 		if err := l.consume(ctx, js, jobs); err != nil {
@@ -199,7 +209,7 @@ func (l load) workers(ctx context.Context, t *target) (operation, error) {
 func (l load) consume(ctx context.Context, js jetstream.JetStream, jobs chan<- jetstream.Msg) error {
 	var consumer jetstream.Consumer
 	err := testbed.Retry(ctx, func(ctx context.Context) (err error) {
-		consumer, err = js.CreateOrUpdateConsumer(ctx, l.stream(0), jetstream.ConsumerConfig{Durable: "worker"})
+		consumer, err = js.Consumer(ctx, l.stream(0), workerConsumer)
 		return err
 	})
 	if err != nil {
