@@ -33,6 +33,7 @@ type Row struct {
 	// DiskLimit is the theoretical maximum rate: all clients share each sync, and nothing else takes time. It is 0
 	// for a load that only reads.
 	DiskLimit      float64     `json:"disk_limit"`
+	RateRatio      stats.Ratio `json:"rate_ratio"`      // Membershipd's rate over NATSAlways's, paired by round
 	ProcessorRatio stats.Ratio `json:"processor_ratio"` // Membershipd's CPU time over NATSAlways's, paired by round
 }
 
@@ -59,13 +60,15 @@ func rowOf(l load, samples []sample, syncMS float64) Row {
 	return Row{Load: l.name, Clients: l.clients,
 		Membershipd: median(membershipd), NATSAlways: median(natsAlways), NATSDefault: median(natsDefault),
 		DiskLimit:      diskLimit,
+		RateRatio:      stats.Paired(rates[membershipd], rates[natsAlways], stats.Confidence),
 		ProcessorRatio: stats.Paired(times[membershipd], times[natsAlways], stats.Confidence)}
 }
 
 // Legend explains the tables.
 const Legend = `
 Each cell shows operations per second and, in parentheses, the CPU time per operation over all nodes.
-The CPU ratio is membershipd's CPU time divided by nats-server's with sync always.
+The ratios divide membershipd's figure by nats-server's with sync always, from the same round.
+The rate ratio has a 95% confidence interval if there are at least six rounds.
 `
 
 // Markdown returns a sentence about the disk, and a table whose columns also line up in a terminal.
@@ -80,15 +83,15 @@ func (r Result) Markdown() string {
 	var text strings.Builder
 	t := tabwriter.NewWriter(&text, 0, 0, 1, ' ', 0)
 	line := func(cells ...string) { _, _ = fmt.Fprintf(t, "| %s\t|\n", strings.Join(cells, "\t| ")) }
-	line("row", "membershipd", "nats, always", "nats, 2m", "disk's limit", "CPU ratio")
-	line("---", "---", "---", "---", "---", "---")
+	line("row", "membershipd", "nats, always", "nats, 2m", "disk's limit", "rate ratio", "CPU ratio")
+	line("---", "---", "---", "---", "---", "---", "---")
 	for _, row := range r.Rows {
 		diskLimit := "none"
 		if row.DiskLimit > 0 {
 			diskLimit = formatCount(row.DiskLimit)
 		}
 		line(row.Load, row.Membershipd.cell(), row.NATSAlways.cell(), row.NATSDefault.cell(), diskLimit,
-			fmt.Sprintf("%.2f", row.ProcessorRatio.Estimate))
+			formatRatio(row.RateRatio), fmt.Sprintf("%.2f", row.ProcessorRatio.Estimate))
 	}
 	_ = t.Flush() // a Builder cannot fail
 	return fmt.Sprintf("%s, a synced write takes %.2f ms:\n\n%s", disk, r.SyncMS, &text)
@@ -96,6 +99,14 @@ func (r Result) Markdown() string {
 
 func (c Cost) cell() string {
 	return fmt.Sprintf("%s (%s µs)", formatCount(c.Rate), formatCount(c.ProcessorUS))
+}
+
+// formatRatio omits the interval if there were too few rounds to reach the usual confidence.
+func formatRatio(r stats.Ratio) string {
+	if r.Level < stats.Confidence {
+		return fmt.Sprintf("%.2f", r.Estimate)
+	}
+	return fmt.Sprintf("%.2f (%.2f to %.2f)", r.Estimate, r.Low, r.High)
 }
 
 func formatCount(x float64) string { return humanize.Comma(int64(math.Round(x))) }

@@ -15,12 +15,25 @@ func TestTableHasTheMediansOfMeasuredLoads(t *testing.T) {
 		}}}
 	const want = `With 2 ms added to each sync, a synced write takes 2.50 ms:
 
-| row   | membershipd    | nats, always | nats, 2m      | disk's limit | CPU ratio |
-| ---   | ---            | ---          | ---           | ---          | ---       |
-| queue | 2,000 (220 µs) | 800 (200 µs) | 8,000 (60 µs) | 12,800       | 1.10      |
+| row   | membershipd    | nats, always | nats, 2m      | disk's limit | rate ratio | CPU ratio |
+| ---   | ---            | ---          | ---           | ---          | ---        | ---       |
+| queue | 2,000 (220 µs) | 800 (200 µs) | 8,000 (60 µs) | 12,800       | 2.34       | 1.10      |
 `
 	if got := interrupted.result().Markdown(); got != want {
 		t.Errorf("got\n%swant\n%s", got, want)
+	}
+}
+
+// The machine's speed differs between rounds, and must cancel out.
+func TestRateRatioPairsTheRounds(t *testing.T) {
+	var samples []sample
+	for round, ratio := range []float64{0.9, 0.9, 0.8, 0.9, 0.9, 1} {
+		speed := float64(1000 * (round + 1))
+		samples = append(samples, sample{{ratio * speed, 1}, {speed, 1}, {speed, 1}})
+	}
+	const want = "0.90 (0.80 to 1.00)"
+	if got := formatRatio(rowOf(loads[0], samples, 1).RateRatio); got != want {
+		t.Errorf("got %s, want %s", got, want)
 	}
 }
 
