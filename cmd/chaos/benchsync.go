@@ -8,13 +8,13 @@ import (
 	"github.com/unibus/unibus/sut/cluster/process"
 )
 
-// syncRounds is the default of --rounds with --sync.
-const syncRounds = 3
+// syncRounds is the default of --rounds with --sync. Fewer rounds give no 95% confidence interval.
+const syncRounds = 6
 
 const syncHelp = `--sync measures the cost of syncing every write (Linux only). It compares membershipd with nats-server
 at sync_interval always and at the default of 2m, and with the limit of the disk that holds TMPDIR.
 It prints a Markdown table for each --sync-delay; a delay other than 0 needs strace. The default is
-three rounds. The rows use 64 clients and three replicas, unless they say otherwise:
+six rounds. The rows use 64 clients and three replicas, unless they say otherwise:
 `
 
 func (f *benchFlags) addSyncFlags(cmd *cobra.Command) {
