@@ -34,7 +34,7 @@ jobs:
       - run: qemu-aarch64 bin/package-arm64/usr/bin/membershipd version
       - run: make chaos
       - run: bin/chaos gate --build bin/package/usr/bin/membershipd proofs
-      - run: make chaos SCENARIO=deploy-rehearsal OUT=proofs-rehearsal
+      - run: make chaos SCENARIO=deploy-rehearsal,deploy-upgrade OUT=proofs-rehearsal
       - if: github.event_name == 'push'
         run: docker login ghcr.io --username "$GITHUB_ACTOR" --password-stdin <<< "$GITHUB_TOKEN"
         env: { GITHUB_TOKEN: "${{ github.token }}" }

@@ -2,6 +2,7 @@ package rehearsal
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -35,6 +36,7 @@ type workstation struct {
 	scripts string
 	dir     string // of all files that the rehearsal writes
 	second  string // the second build
+	release string // the last release's build, while the workstation uses that release; otherwise ""
 	site    string // "" for the first site
 	// settings replaces lines of the template of nodes.env.
 	settings map[string]string
@@ -59,18 +61,20 @@ func (w *workstation) open(r *engine.Run) error {
 		return program.ErrNoSource
 	}
 	w.r, w.hosts, w.tree, w.dir = r, h, tree, filepath.Join(h.AdminDir(), w.site)
-	w.scripts = filepath.Join(tree, "sut", "deploy", "cluster")
+	w.scripts = scriptsIn(tree)
 	w.second = filepath.Join(w.dir, "second", "membershipd")
 	w.serials = map[cluster.NodeID]string{}
 	return nil
 }
+
+func scriptsIn(tree string) string { return filepath.Join(tree, "sut", "deploy", "cluster") }
 
 func (w *workstation) path(parts ...string) string {
 	return filepath.Join(append([]string{w.dir}, parts...)...)
 }
 func (w *workstation) secret(name string) string    { return w.path("secrets", name) }
 func (w *workstation) nodesFile() string            { return w.path("nodes.env") }
-func (w *workstation) first() string                { return w.r.Cluster.Spec().Build.Path }
+func (w *workstation) first() string                { return cmp.Or(w.release, w.r.Cluster.Spec().Build.Path) }
 func (w *workstation) url(id cluster.NodeID) string { return "tls://" + w.hosts.Address(id) + ":4222" }
 
 func (w *workstation) outputEnd() string {

@@ -28,7 +28,7 @@
     # Power and disk faults, limits, and hosts with systemd need chaos and the engine on one Linux kernel.
     "darwin/*": [power-failure, power-failure-control, power-failure-one, power-failure-one-control, user-add-power,
       restart-power, disk-full, disk-short, disk-eio, slow-disk, lying-fsync, oom, descriptors, threads, every-fault,
-      rebuild-in-turn, deploy-rehearsal, everyday-three, everyday-five, power-failure-groups]
+      rebuild-in-turn, deploy-rehearsal, deploy-upgrade, everyday-three, everyday-five, power-failure-groups]
 
 # The server of go.mod, which plain 'go build' embeds, and which make falls back to without the newer Go.
 - build: membershipd+v2.15.3
