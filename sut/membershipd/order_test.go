@@ -123,7 +123,12 @@ func TestPublishOrderSurvivesElections(t *testing.T) {
 				former := c.leaderOfLog(t, js)
 				servertest.RetryUntil(t, "the leader steps down", func(ctx context.Context) bool {
 					_, _ = nc.RequestWithContext(ctx, "$JS.API.STREAM.LEADER.STEPDOWN.LOG", nil)
-					return c.leaderOfLog(t, js) != former
+					stream, err := js.Stream(ctx, "LOG")
+					if err != nil {
+						return false
+					}
+					leader := stream.CachedInfo().Cluster.Leader
+					return leader != "" && leader != c.configs[former].Name
 				})
 			}
 		})

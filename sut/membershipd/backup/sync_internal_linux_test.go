@@ -14,7 +14,7 @@ func TestBackupsAreDurable(t *testing.T) {
 	synctrace.Test(t, func(t *testing.T) {
 		s, dir := startPlain(t, "", jetstream.StreamConfig{Name: "S"}), t.TempDir()
 		s.serveControlAPI()
-		for _, recipients := range [][]age.Recipient{nil, {sure(age.GenerateX25519Identity()).Recipient()}} {
+		for _, recipients := range [][]age.Recipient{nil, {sure(age.GenerateHybridIdentity()).Recipient()}} {
 			synctrace.Record(t, dir, func() error {
 				request := Request{AllStreams: true, Recipients: recipients}
 				return sure(Save(t.Context(), s.c, filepath.Join(dir, "backup.tar"), request, nil)).Close()

@@ -233,10 +233,11 @@ func (c *Conn) publish(b, args []byte, line, sizes int) (verdict, error) {
 		return c.divertListRequest(rules, m, line+v.skip, len(b)), nil
 	}
 	if why == "" {
-		switch admission, err := c.order.admit(rules, m, c.ahead, line+v.skip <= len(b)); {
-		case admission == deferred:
+		switch admission, err := c.order.admit(rules, m, c.ahead, line+v.skip <= len(b)); admission {
+		case admitted:
+		case deferred:
 			return verdict{}, nil
-		case admission == answered:
+		case answered:
 			if err != nil { // the node is starting or stopping
 				c.Drop() // the client fails its pending publishes and reconnects; after an -ERR it would give up
 			}

@@ -10,7 +10,7 @@
 //     outdated configuration could remove messages (start.go).
 //  2. It catches up with its stream leader.
 //  3. Package compare checks it against its peers, and reports a Result (replica.go): Agrees, Differs, or
-//     Unanswered if too few replicas took part and the replica has no sign of a loss. Until then, the Result is Pending.
+//     Unanswered if too few replicas took part and the replica has no sign of a loss. Until then, it is Pending.
 //  4. Once it agrees, it is released: overdue messages expire, and it serves again.
 //
 // Until then, its consumers do not campaign (consumers.go). It is usually also suspended: it expires no messages,
