@@ -7,6 +7,8 @@ import (
 	"slices"
 	"time"
 
+	"github.com/nats-io/nats-server/v2/server"
+
 	"github.com/unibus/unibus/sut/membershipd/internal/seam"
 	"github.com/unibus/unibus/sut/membershipd/streams"
 	"github.com/unibus/unibus/sut/store"
@@ -19,6 +21,8 @@ const firstPatience = 100 * time.Millisecond
 type raftLogs struct {
 	Members []string                  `json:"members,omitempty"` // the [store.PeerID] of each node that it knows
 	Ends    map[string]store.Position `json:"ends,omitempty"`    // by name, without the empty logs
+	// Reaches names the running nodes to which the node has a route, if it has a meta leader. Earlier releases omit it.
+	Reaches []string `json:"reaches,omitempty"`
 }
 
 // WaitUntilReplicated holds back a node that has lost its disk. It returns false if ctx ended first.
@@ -27,9 +31,8 @@ type raftLogs struct {
 // again as soon as it has got any entry back. It could then elect a node that lacks the entries, and that
 // leader would delete them everywhere. So it waits until the other nodes have caught up with each other.
 //
-// The wait has no timeout, because time does not show where those entries are. While another node of a group of three
-// is down, the group could not elect a leader with this node's empty log anyway. The operator ends the wait for a node
-// that is gone for good by removing that node, or with [PolicySalvage].
+// The wait has no timeout, because time does not show where those entries are. Only [PolicySalvage] skips it. In a
+// cluster of three with another node down, no group could elect a leader with this node's empty log anyway.
 func (g *Guard) WaitUntilReplicated(ctx context.Context, connect streams.Connector) (bool, error) {
 	if g.cfg.Policy == PolicySalvage {
 		return true, nil
@@ -41,9 +44,8 @@ func (g *Guard) WaitUntilReplicated(ctx context.Context, connect streams.Connect
 	for patience := firstPatience; ctx.Err() == nil; patience = min(2*patience, askWithin) {
 		round, cancel := context.WithTimeout(ctx, patience)
 		said, err := peers.ask(round, question{AllLogs: true}, g.isNewTo)
-		why := fmt.Sprintf("%d of %d other nodes answer; start the others, or remove those that are gone for good",
-			len(said), peers.size-1)
-		if len(said) >= peers.size-1 {
+		why := fmt.Sprintf("%d of %d other nodes answer", len(said), peers.size-1)
+		if len(said) >= peers.size-1 || g.silentNodesAreAway(said, peers.size) {
 			if goal == nil {
 				goal = longest(said)
 			}
@@ -58,6 +60,26 @@ func (g *Guard) WaitUntilReplicated(ctx context.Context, connect streams.Connect
 		cancel()
 	}
 	return false, nil
+}
+
+// silentNodesAreAway reports whether a majority of the cluster is running, and reaches none of the nodes that have not
+// answered. The answers are then enough. If a Raft group has a quorum among the nodes that have answered, one of them
+// has each committed entry. Any other group has no leader, and so cannot fill this node's log, until a node returns.
+func (g *Guard) silentNodesAreAway(said []answer, size int) bool {
+	heard := map[string]bool{g.cfg.Name: true}
+	for _, a := range said {
+		heard[a.Node] = true
+	}
+	running := 0
+	for _, a := range said {
+		if slices.ContainsFunc(a.Reaches, func(node string) bool { return !heard[node] }) {
+			return false
+		}
+		if len(a.Reaches) > 0 {
+			running++
+		}
+	}
+	return running > size/2
 }
 
 // isNewTo reports whether another node has a store that does not know this node. A new member has
@@ -97,7 +119,15 @@ func (g *Guard) raftLogs(ctx context.Context) raftLogs {
 	all := raftLogs{Ends: map[string]store.Position{}}
 	all.Members, _, _ = store.Peers(g.cfg.DataDir)
 	logs, _ := g.logs()
-	assigned := g.assignedGroups()
+	srv := g.server.Load()
+	assigned := g.assignedGroups(srv)
+	if assigned != nil {
+		for _, route := range streams.Routes(srv) {
+			if streams.ValidName(route.RemoteName) { // a node that only waits, like the one that asks, has no such name
+				all.Reaches = append(all.Reaches, route.RemoteName)
+			}
+		}
+	}
 	for _, l := range logs {
 		// A crash can leave the log of a removed replica behind. It would never catch up.
 		if assigned != nil && !assigned[l.Name] {
@@ -110,15 +140,17 @@ func (g *Guard) raftLogs(ctx context.Context) raftLogs {
 	return all
 }
 
-// assignedGroups returns the names of the Raft groups that this node belongs to. It returns nil unless the node is
-// ready, and so knows the current assignments.
-func (g *Guard) assignedGroups() map[string]bool {
-	srv := g.server.Load()
-	if srv == nil || !g.cfg.Ready() {
+// assignedGroups returns the names of the Raft groups that this node belongs to. It returns nil unless the node has
+// caught up with a meta leader, and so knows the current assignments. srv may be nil.
+func (g *Guard) assignedGroups(srv *server.Server) map[string]bool {
+	if srv == nil {
 		return nil
 	}
 	js := seam.JetStreamOf(srv)
-	if js == nil { // the server is stopping
+	if js == nil {
+		return nil
+	}
+	if meta := js.Meta(); meta.Node == nil || meta.Node.Leaderless() || !meta.Running || !meta.CaughtUp() {
 		return nil
 	}
 	groups := map[string]bool{streams.MetaGroup: true}

@@ -82,8 +82,7 @@ func TestAnEmptyDiskWaitsForAsLongAsANodeIsSilent(t *testing.T) {
 	dir := t.TempDir()
 	synctest.Test(t, func(t *testing.T) {
 		hub := servertest.Start(t, &server.Options{DontListen: true})
-		nc, err := nats.Connect("", nats.InProcessServer(hub))
-		must(t, err)
+		nc := servertest.Connect(t, hub)
 		g := repair.New(repair.Config{Name: "n1", DataDir: dir, Policy: repair.PolicyRepair,
 			ClusterSize: func() int { return 3 }}, slog.New(slog.DiscardHandler))
 		ctx, cancel := context.WithTimeout(t.Context(), time.Hour)
