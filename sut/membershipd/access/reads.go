@@ -90,6 +90,14 @@ func (x *Index) InboxReader(subject, stream string) (may bool, denied []string, 
 	return max(r.level[stream], r.level[AnyStream]) >= levelRead, r.deny, true
 }
 
+// MayConsume reports whether a user may get a stream's messages from any of its consumers.
+func (x *Index) MayConsume(user, stream string) bool {
+	x.mu.RLock()
+	defer x.mu.RUnlock()
+	r := x.readsOf(Users, user)
+	return max(r.level[stream], r.level[AnyStream]) >= levelConsume
+}
+
 // ReadWithDenials reports whether any role that has denied subjects may read the stream.
 func (x *Index) ReadWithDenials(stream string) bool {
 	x.mu.RLock()

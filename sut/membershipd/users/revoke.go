@@ -54,21 +54,18 @@ type revocations struct {
 	deletions deletions
 }
 
+// A revocation's Streams are those whose consumers have yet to be confirmed. revocations.mu guards all fields.
 type revocation struct {
 	access.Effect
-	taken bool          // a sweep has begun since the change; guarded by revocations.mu
-	done  chan struct{} // the user's commands may pass
-	once  sync.Once
+	taken   bool          // a sweep has begun since the change
+	done    chan struct{} // the user's commands may pass
+	release func()        // closes done
 }
 
-// concerns says whether the user may have lost one of these streams.
-func (r *revocation) concerns(names map[string]bool) bool {
-	return slices.ContainsFunc(r.Streams, func(s string) bool {
-		return names[s] || s == access.AnyStream && len(names) > 0
-	})
+// includes reports whether a list of streams names a stream, or all streams.
+func includes(names []string, stream string) bool {
+	return slices.Contains(names, stream) || slices.Contains(names, access.AnyStream)
 }
-
-func (r *revocation) release() { r.once.Do(func() { close(r.done) }) }
 
 func newRevocations() *revocations {
 	return &revocations{kick: make(chan struct{}, 1), doubted: map[string]bool{}, suspended: map[string]bool{}}
@@ -98,7 +95,8 @@ func (r *revocations) add(effects []access.Effect) {
 		if len(e.Streams) == 0 {
 			continue
 		}
-		v := &revocation{Effect: e, done: make(chan struct{})}
+		done := make(chan struct{})
+		v := &revocation{Effect: e, done: done, release: sync.OnceFunc(func() { close(done) })}
 		time.AfterFunc(holdLimit, v.release)
 		r.open = append(r.open, v)
 		r.anyOpen.Store(true)
@@ -117,8 +115,8 @@ func (r *revocations) await(user, role string) {
 	}
 }
 
-// of returns the open revocations that concern a user.
-func (r *revocations) of(user, role string) (mine []*revocation) {
+// of returns copies of the open revocations that concern a user.
+func (r *revocations) of(user, role string) (mine []revocation) {
 	if !r.anyOpen.Load() {
 		return nil
 	}
@@ -126,26 +124,26 @@ func (r *revocations) of(user, role string) (mine []*revocation) {
 	defer r.mu.Unlock()
 	for _, v := range r.open {
 		if v.User == user || v.User == "" && v.Role == role {
-			mine = append(mine, v)
+			mine = append(mine, *v)
 		}
 	}
 	return mine
 }
 
-// withheldStreams returns a test for the streams that a user may no longer read, but whose consumers are not known to
+// withheldStreams returns a test for the streams that a user has lost altogether, but whose consumers are not known to
 // have stopped. It returns nil if the user has no open revocation. The firewall leaves out those streams' deliveries.
+//
+// A user who may still consume from the stream must get its deliveries, or they would use up max_deliver unseen. The
+// firewall leaves out denied subjects in any case.
 func (p *Cache) withheldStreams(user, role string) func(stream string) bool {
-	open := p.revoked.of(user, role)
-	if len(open) == 0 {
+	var unconfirmed []string
+	for _, v := range p.revoked.of(user, role) {
+		unconfirmed = append(unconfirmed, v.Streams...)
+	}
+	if len(unconfirmed) == 0 {
 		return nil
 	}
-	return func(stream string) bool {
-		if !slices.ContainsFunc(open, func(v *revocation) bool { return v.concerns(map[string]bool{stream: true}) }) {
-			return false
-		}
-		mayRead, _, _ := p.index.InboxReader(access.InboxByName(user), stream)
-		return !mayRead
-	}
+	return func(stream string) bool { return includes(unconfirmed, stream) && !p.index.MayConsume(user, stream) }
 }
 
 // take adds the streams of all revocations to names, and says whether there are any.
@@ -161,18 +159,22 @@ func (r *revocations) take(names map[string]bool) bool {
 	return len(r.open) > 0
 }
 
-// finish closes the revocations whose streams are not in failed, and lets their users go on. A revocation that came
-// during the sweep waits for the next one: this one may not have looked at its streams, or did so with the former
-// rights.
+// finish confirms the streams that are not in failed, and lets the users go on who have no other streams left. A
+// revocation that came during the sweep waits for the next one: this one may not have looked at its streams, or did so
+// with the former rights.
 func (r *revocations) finish(failed map[string]bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.open = slices.DeleteFunc(r.open, func(v *revocation) bool {
-		confirmed := v.taken && !v.concerns(failed)
-		if confirmed {
-			v.release()
+		if v.taken && !failed[access.AnyStream] { // else the sweep has not looked at any stream
+			v.Streams = slices.DeleteFunc(slices.Collect(maps.Keys(failed)),
+				func(stream string) bool { return !includes(v.Streams, stream) })
 		}
-		return confirmed
+		if len(v.Streams) > 0 {
+			return false
+		}
+		v.release()
+		return true
 	})
 	r.anyOpen.Store(len(r.open) > 0)
 }

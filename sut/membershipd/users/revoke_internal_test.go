@@ -47,7 +47,11 @@ func TestUserWaitsForASweepOfItsStreams(t *testing.T) {
 			t.Errorf("%s: the user waits: %t, want %t", name, waits(), c.waits)
 		}
 		next := map[string]bool{}
-		if r.take(next); c.waits && !next[c.lost] {
+		unconfirmed := c.lost
+		if c.failed {
+			unconfirmed = "ORDERS"
+		}
+		if r.take(next); c.waits && !next[unconfirmed] {
 			t.Errorf("%s: the next sweep looks at %v", name, next)
 		}
 		if r.finish(nil); waits() {
@@ -67,7 +71,7 @@ func TestDeliveriesAreWithheldUntilASweepConfirmsTheRevocation(t *testing.T) {
 		}
 		return role
 	}
-	b.put(access.Roles, "reader", reads("ORDERS", "NEWS"))
+	b.put(access.Roles, "reader", reads("ORDERS", "NEWS", "LOGS"))
 	key := b.login("rita", "reader").user.Key
 	withheld := func(stream string) bool {
 		login, err := b.cache.login(key)
@@ -90,9 +94,14 @@ func TestDeliveriesAreWithheldUntilASweepConfirmsTheRevocation(t *testing.T) {
 	if !withheld("ORDERS") || withheld("NEWS") {
 		t.Errorf("after a failed sweep, ORDERS is withheld: %t, and NEWS: %t", withheld("ORDERS"), withheld("NEWS"))
 	}
-	b.put(access.Roles, "reader", reads("ORDERS", "NEWS"))
+	if withheld("LOGS") {
+		t.Error("LOGS is withheld although only the sweep of ORDERS has failed")
+	}
+	consumes := reads("NEWS", "ORDERS")
+	consumes.Streams[1].Access = access.StreamConsume
+	b.put(access.Roles, "reader", consumes)
 	if withheld("ORDERS") {
-		t.Error("ORDERS is withheld although the user may read it again")
+		t.Error("ORDERS is withheld although the user may consume from it")
 	}
 	b.put(access.Roles, "reader", reads("NEWS"))
 	if sweep(nil); withheld("ORDERS") {
