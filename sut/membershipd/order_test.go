@@ -34,6 +34,9 @@ func (c *testCluster) connectUser(t *testing.T, node int, options ...nats.Option
 	return nc
 }
 
+// noReplyAfter is when a publisher gives up on a publish that was on its way to a failed leader, and gets no reply.
+const noReplyAfter = 3 * time.Second
+
 // leaderOfLog returns the node that leads the stream LOG.
 func (c *testCluster) leaderOfLog(t *testing.T, js jetstream.JetStream) (node int) {
 	t.Helper()
@@ -57,7 +60,7 @@ func (c *testCluster) publishThrough(t *testing.T, fault func()) {
 	var acks [testShape]atomic.Int64
 	for node := range testShape {
 		// A publish on its way to a failed leader gets no answer, and would count as pending for ever.
-		js := servertest.JetStream(t, c.connectUser(t, node), jetstream.WithPublishAsyncTimeout(3*time.Second),
+		js := servertest.JetStream(t, c.connectUser(t, node), jetstream.WithPublishAsyncTimeout(noReplyAfter),
 			jetstream.WithPublishAsyncAckHandler(func(jetstream.JetStream, *nats.Msg, *jetstream.PubAck) {
 				acks[node].Add(1)
 			}))
@@ -159,10 +162,10 @@ func TestPublishOrderSurvivesElections(t *testing.T) {
 			}
 		})
 	})
-	t.Run("the server's own status is muted", func(t *testing.T) { c.testMutedNoResponders(t) })
+	t.Run("no echo", c.testOwnSubscriptionIsNoResponder)
 	t.Run("no stream and no quorum", func(t *testing.T) {
 		failsWithoutResponders := func(subject string) bool {
-			js := servertest.JetStream(t, nc, jetstream.WithPublishAsyncTimeout(3*time.Second))
+			js := servertest.JetStream(t, nc, jetstream.WithPublishAsyncTimeout(noReplyAfter))
 			future, err := js.PublishAsync(subject, nil)
 			if err != nil {
 				t.Fatal(err)
@@ -180,22 +183,18 @@ func TestPublishOrderSurvivesElections(t *testing.T) {
 	})
 }
 
-// testMutedNoResponders imitates a leader that vanishes after the firewall's check. The only subscriber is the
-// publisher itself, without echo, so there is interest, but the server delivers nothing.
-func (c *testCluster) testMutedNoResponders(t *testing.T) {
+// testOwnSubscriptionIsNoResponder publishes to a subject whose only subscriber is the publisher itself, without echo.
+func (c *testCluster) testOwnSubscriptionIsNoResponder(t *testing.T) {
 	nc := c.connectUser(t, 0, nats.NoEcho())
 	if _, err := nc.SubscribeSync("self"); err != nil {
 		t.Fatal(err)
 	}
-	replies, err := nc.SubscribeSync("_INBOX.abcdef.*")
+	js := servertest.JetStream(t, nc, jetstream.WithPublishAsyncTimeout(servertest.WaitTimeout))
+	future, err := js.PublishAsync("self", nil)
 	if err != nil {
 		t.Fatal(err)
 	}
-	if err := errors.Join(nc.PublishRequest("self", "_INBOX.abcdef.async1", nil),
-		nc.PublishRequest("self", "_INBOX.abcdef.request1", nil), servertest.Flush(nc)); err != nil {
-		t.Fatal(err)
-	}
-	if n, _, _ := replies.Pending(); n != 1 {
-		t.Errorf("got %d replies, want only the request's", n)
+	if err := <-future.Err(); !errors.Is(err, jetstream.ErrNoStreamResponse) {
+		t.Errorf("got %v, want %v", err, jetstream.ErrNoStreamResponse)
 	}
 }

@@ -50,9 +50,15 @@ const (
 	holdPause   = 10 * time.Second
 	maxHoldPoll = 16 * time.Millisecond
 
-	maxBounced    = 1 << 14     // per connection; nats.go has at most 4000 publishes pending by default
-	bounceMemory  = time.Minute // a retry is recognized for at least this long
-	asyncTokenLen = 6           // see isAsyncPublish
+	// A connection remembers a bounced publish for bounceMemory. With maxBounced of them, it keeps only those of the
+	// last minBounceMemory. That is enough for nats.go's defaults: 4000 pending publishes, each retried after 250 ms.
+	maxBounced      = 1 << 15
+	bounceMemory    = time.Minute
+	minBounceMemory = 2 * time.Second
+	// maxPassedSubjects limits outage.passed.
+	maxPassedSubjects = 1 << 10
+
+	asyncTokenLen = 6 // see isAsyncPublish
 )
 
 // A Router is one connection's view of nats-server's routing. Its methods are called from the goroutine that reads the
@@ -95,9 +101,9 @@ type publishOrder struct {
 	unfinished *asyncPublish // has passed, but the end of its payload has not arrived yet
 	nextHold   time.Time     // no hold begins before this time
 
-	bounced   map[uint64]bouncedPublish // by asyncPublish.key
-	outages   map[string]*outage        // by stream name; "" is for the subjects without a known stream
-	nextSweep time.Time
+	bounced map[uint64]bouncedPublish // by asyncPublish.key
+	outages map[string]*outage        // by stream name; "" is for the subjects without a known stream
+	sweptAt time.Time
 }
 
 type asyncPublish struct {
@@ -117,6 +123,43 @@ type outage struct {
 	subjects   []string
 	lastPassed uint64 // the highest position that has passed to one of the subjects
 	ongoing    bool   // no leader was seen since the last bounce, so a further hold is unlikely to help
+
+	// passed replaces lastPassed, by subject, if the stream is unknown. A stream that appears later may have any
+	// subjects, but unrelated messages must not count as overtaking.
+	passed map[string]uint64
+}
+
+// overtakes reports whether a later publish than p has passed to p's stream.
+func (s *outage) overtakes(router Router, p asyncPublish) bool {
+	if s.lastPassed > p.position {
+		return true
+	}
+	if len(s.passed) == 0 {
+		return false
+	}
+	_, subjects := router.StreamOf(p.subject)
+	if subjects == nil { // this node has yet to learn of the stream
+		subjects = []string{">"}
+	}
+	for subject, position := range s.passed {
+		if position > p.position && matchesAny(subject, subjects) {
+			return true
+		}
+	}
+	return false
+}
+
+// note records that a publish to one of the stream's subjects has passed.
+func (s *outage) note(subject string, position uint64) {
+	if s.passed != nil && (len(s.passed) < maxPassedSubjects || s.passed[subject] > 0) {
+		s.passed[subject] = max(s.passed[subject], position)
+		return
+	}
+	s.lastPassed = max(s.lastPassed, position)
+}
+
+func matchesAny(subject string, filters []string) bool {
+	return slices.ContainsFunc(filters, func(filter string) bool { return server.SubjectMatchesFilter(subject, filter) })
 }
 
 // An admission says what happens to a message.
@@ -178,7 +221,7 @@ func (o *publishOrder) admit(r *Rules, m message, ahead, whole bool) (admission,
 		return answered, r.Router.NoResponders(string(m.reply))
 	case leaderless:
 		return answered, r.Router.Refuse(string(m.reply), notStored("no stream leader responds on this subject"))
-	case isRetry && earlier.outage.lastPassed > p.position:
+	case isRetry && earlier.outage.overtakes(r.Router, p):
 		delete(o.bounced, p.key)
 		return answered, r.Router.Refuse(string(m.reply),
 			notStored("the stream had no leader, and a later publish has overtaken this one"))
@@ -258,6 +301,9 @@ func (o *publishOrder) outageOf(router Router, subject string) *outage {
 		o.outages[stream] = &outage{}
 	}
 	o.outages[stream].subjects = subjects
+	if unknown := slices.Equal(subjects, []string{">"}); unknown && o.outages[stream].passed == nil {
+		o.outages[stream].passed = map[string]uint64{}
+	}
 	return o.outages[stream]
 }
 
@@ -266,10 +312,9 @@ func (o *publishOrder) notePassed(subject string, position uint64, hasLeader boo
 	if !o.tracking() {
 		return
 	}
-	captures := func(filter string) bool { return server.SubjectMatchesFilter(subject, filter) }
 	for _, s := range o.outages {
-		if slices.ContainsFunc(s.subjects, captures) {
-			s.lastPassed = max(s.lastPassed, position)
+		if matchesAny(subject, s.subjects) {
+			s.note(subject, position)
 			s.ongoing = s.ongoing && !hasLeader
 		}
 	}
@@ -278,12 +323,16 @@ func (o *publishOrder) notePassed(subject string, position uint64, hasLeader boo
 
 // sweep forgets the bounced publishes that the client has given up, and the outages that have none left.
 func (o *publishOrder) sweep() {
+	memory := bounceMemory
+	if len(o.bounced) >= maxBounced {
+		memory = minBounceMemory
+	}
 	now := time.Now()
-	if now.Before(o.nextSweep) {
+	if now.Sub(o.sweptAt) < memory/4 {
 		return
 	}
-	o.nextSweep = now.Add(bounceMemory / 4)
-	maps.DeleteFunc(o.bounced, func(_ uint64, b bouncedPublish) bool { return now.Sub(b.at) > bounceMemory })
+	o.sweptAt = now
+	maps.DeleteFunc(o.bounced, func(_ uint64, b bouncedPublish) bool { return now.Sub(b.at) > memory })
 	used := map[*outage]bool{}
 	for _, b := range o.bounced {
 		used[b.outage] = true

@@ -23,6 +23,7 @@ type election struct {
 	firewall *firewall.Conn
 	input    string
 	leaderAt map[string]time.Time // by stream; zero for a stream that has a leader
+	missing  string               // a stream that does not exist yet
 	muted    bool
 	answers  []string
 }
@@ -47,7 +48,7 @@ func (e *election) Read(p []byte) (int, error) {
 
 func (e *election) StreamOf(subject string) (string, []string) {
 	for _, name := range []string{"a", "b"} {
-		if strings.HasPrefix(subject, "room."+name+".") {
+		if name != e.missing && strings.HasPrefix(subject, "room."+name+".") {
 			return name, []string{"room." + name + ".>"}
 		}
 	}
@@ -162,6 +163,12 @@ func TestAsynchronousPublishesKeepTheirOrder(t *testing.T) {
 	inElection(t, "a subject without a stream does not wait", func(e *election) {
 		e.send(asyncPublish("room.c", 1, strings.Repeat("x", 100<<10))+toA(2), muted(toA(2)), 0, "bounced 1")
 	})
+	inElection(t, "only its own subjects overtake a stream that is created meanwhile", func(e *election) {
+		e.missing = "a"
+		e.send(toA(1)+toA(2)+toB(3), muted(toB(3)), 0, "bounced 1", "bounced 2")
+		e.missing = ""
+		e.send(toA(2)+toA(1), muted(toA(2)), 0, "refused 1")
+	})
 	inElection(t, "the server refuses a forbidden subject", func(e *election) {
 		forbidden := asyncPublish("secret", 1, "")
 		e.send(forbidden, muted(forbidden), 0)
@@ -184,13 +191,13 @@ func TestAsynchronousPublishesKeepTheirOrder(t *testing.T) {
 		e.send(toA(2)+large, muted(toA(2)), 0, "refused 1")
 	})
 	inElection(t, "memory is bounded", func(e *election) {
-		const remembered = 1 << 14
+		const remembered = 1 << 15
 		for id := 1; id <= remembered; id++ {
 			e.send(asyncPublish("room.c", id, ""), "", 0, fmt.Sprint("bounced ", id))
 		}
 		next := asyncPublish("room.c", remembered+1, "")
 		e.send(next, "", 0, fmt.Sprint("refused ", remembered+1))
-		<-time.After(2 * time.Minute)
+		<-time.After(3 * time.Second)
 		e.send(next, "", 0, fmt.Sprint("bounced ", remembered+1))
 	})
 }

@@ -20,6 +20,7 @@ const startWait, startPoll = time.Second, 10 * time.Millisecond // see router.pu
 type router struct {
 	srv     *server.Server
 	account *server.Account
+	client  server.ClientAuthentication
 	options *server.ClientOpts // the server's own copy
 	catalog *catalog           // has the node's connection to the account
 }
@@ -33,11 +34,16 @@ func (a *Authenticator) routerFor(c client, account *server.Account) firewall.Ro
 	if options.Lang != nats.LangString || !options.NoResponders {
 		return nil
 	}
-	return &router{srv: a.srv, account: account, options: options, catalog: a.catalog}
+	return &router{srv: a.srv, account: account, client: c.server, options: options, catalog: a.catalog}
 }
 
 // HasInterest implements firewall.Router.
-func (r *router) HasInterest(subject string) bool { return r.account.SubscriptionInterest(subject) }
+func (r *router) HasInterest(subject string) bool {
+	if !r.options.Echo {
+		return seam.OthersSubscribe(r.account, r.client, subject)
+	}
+	return r.account.SubscriptionInterest(subject)
+}
 
 // StreamOf implements firewall.Router.
 func (r *router) StreamOf(subject string) (name string, subjects []string) {
