@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/nats-io/nats-server/v2/server"
+	"github.com/nats-io/nats.go"
 
 	"github.com/unibus/unibus/sut/membershipd/internal/seam"
 )
@@ -37,7 +38,7 @@ func (m *assignmentMonitor) placeListings(ctx context.Context) error {
 	placer := m.js.NewPlacer(meta)
 	handle := func(c *seam.Call) { m.placeListing(ctx, placer, c) }
 	return errors.Join(
-		serve(m.sys, leaderSubject+m.self, m.localLeader),
+		serve(m.sys, leaderSubject+m.self, m.leaderInView),
 		seam.Intercept(m.srv, server.JSApiConsumerCreate, handle),
 		seam.Intercept(m.srv, server.JSApiConsumerCreateEx, handle))
 }
@@ -49,8 +50,8 @@ func (m *assignmentMonitor) placeListing(ctx context.Context, placer *seam.Place
 		c.Proceed()
 		return
 	}
-	if leader := m.localLeader(name); leader != "" {
-		placer.ProceedOn(c, leader)
+	if view := m.leaderInView(name); view.Confirmed {
+		placer.ProceedOn(c, view.Leader)
 		return
 	}
 	noLeader := *server.NewJSClusterNotAvailError()
@@ -100,38 +101,59 @@ func isListing(r server.CreateConsumerRequest) bool {
 	return isStore && readsStored && r.Config.Durable == "" && r.Config.Replicas <= 1 && !r.Config.Direct
 }
 
-// localLeader returns the peer ID of the stream's leader, or "" if this node has no replica or reaches no leader.
-func (m *assignmentMonitor) localLeader(name streamName) string {
-	replica, ok := seam.FindStream(m.srv, name.Account, name.Stream)
-	if !ok {
-		return ""
-	}
-	node := replica.Node()
-	if leadsStream(replica, node) {
-		return m.self
-	}
-	if node == nil {
-		return ""
-	}
-	leader := node.GroupLeader()
-	if leader == m.self || !seam.Reachable(m.srv, leader) { // a new leader first applies its log
-		return ""
-	}
-	return leader
+// A leaderView is what a node knows about a stream's leader.
+type leaderView struct {
+	Leader string // a peer ID, or "" if the node has no replica or reaches no leader
+	Term   uint64
+	// Confirmed means that the leader has applied the entries of earlier terms. Followers hear of a leader before that.
+	Confirmed bool
 }
 
-// askForLeader asks the stream's peers for its leader. answered is false if none of them has responded.
+func (m *assignmentMonitor) leaderInView(name streamName) leaderView {
+	s := m.streamFor(name)
+	if s == nil {
+		return leaderView{}
+	}
+	node := s.replica.Node()
+	if node == nil {
+		if leadsStream(s.replica, node) {
+			return leaderView{Leader: m.self, Confirmed: true}
+		}
+		return leaderView{}
+	}
+	// Read the term last. If an election intervenes, the term is then too new to be confirmed.
+	leader, leads := node.GroupLeader(), node.Leader()
+	term := node.Term()
+	switch {
+	case leader == m.self:
+		return leaderView{Leader: leader, Term: term, Confirmed: leads}
+	case !seam.Reachable(m.srv, leader):
+		return leaderView{}
+	}
+	return leaderView{Leader: leader, Term: term, Confirmed: term == s.confirmedTerm.Load()}
+}
+
+// askForLeader returns the stream's confirmed leader, or "". answered is false if none of the peers has responded.
 func (m *assignmentMonitor) askForLeader(ctx context.Context, name streamName,
 	peers []string) (leader string, answered bool) {
-	if slices.Contains(peers, m.self) {
-		return m.localLeader(name), true
-	}
-	for _, peer := range peers {
-		leader, err := ask[string](ctx, m.sys, leaderSubject+peer, name)
-		if leader != "" {
-			return leader, true
-		}
+	view := m.leaderInView(name)
+	hasReplica := slices.Contains(peers, m.self)
+	answered = hasReplica
+	for i := 0; !hasReplica && view.Leader == "" && i < len(peers); i++ {
+		var err error
+		view, err = ask[leaderView](ctx, m.sys, leaderSubject+peers[i], name)
 		answered = answered || err == nil
 	}
-	return "", answered
+	if view.Leader == "" || view.Confirmed {
+		return view.Leader, answered
+	}
+	own, err := ask[leaderView](ctx, m.sys, leaderSubject+view.Leader, name)
+	runsEarlierRelease := errors.Is(err, nats.ErrNoResponders)
+	if !runsEarlierRelease && (own.Leader != view.Leader || !own.Confirmed) {
+		return "", true
+	}
+	if s := m.streamFor(name); s != nil && own.Confirmed {
+		s.confirmedTerm.Store(own.Term)
+	}
+	return view.Leader, true
 }
