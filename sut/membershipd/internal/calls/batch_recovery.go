@@ -23,7 +23,7 @@ func (g *Guard) prepareBatchRecovery(e seam.Event) {
 	}
 	g.workarounds.Count(workaround.BatchAtLimit)
 	refuseWrites := replica.AcceptWrites()
-	restoreLimits := g.nodeLimits.Lift(g.srv)
+	restoreLimits := g.nodeLimits.Lift(g.srv, server.FileStorage)
 	g.resumedBatches.Store(nameOf(e), func() {
 		refuseWrites()
 		restoreLimits()

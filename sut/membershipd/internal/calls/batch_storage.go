@@ -21,10 +21,10 @@ import (
 // The batchTracker (batches.go) calls fits when a batch's commit arrives, and rejects the whole batch if the result is
 // false. Only the application's account, streams.AccountBus, is checked.
 //
-// Other streams can still use up the room while an accepted batch waits or is being stored. So the node's limits are
-// lifted until the stream has processed the commit. That cannot go on for long, because fits compares with the real
-// limits, and accepts no more batches once they are reached. The account's limit needs no such step: since 2.15.4, the
-// server checks it once for the whole batch.
+// Other streams can still use up the room while an accepted batch waits or is being stored. So the node's limit for the
+// batch's storage type is lifted until the stream has processed the commit. That cannot go on for long, because fits
+// compares with the real limit, and accepts no more batches once it is reached. The account's limit needs no such step:
+// since 2.15.4, the server checks it once for the whole batch.
 
 // writeWaitTimeout is how long fits waits for a write in progress to finish.
 const writeWaitTimeout = time.Second
@@ -93,14 +93,14 @@ func (b *batchTracker) fits(config *server.StreamConfig, bytes int64) bool {
 	return config.MaxBytes-int64(b.stream.state().Bytes) <= b.guard.freeBytes(config.Storage) //nolint:gosec // < 2^63
 }
 
-// liftLimitsForCommit lifts the node's storage limits until the stream has processed the commit that is arriving.
-func (b *batchTracker) liftLimitsForCommit() {
+// liftLimitsForCommit lifts the node's limit for the storage type until the stream has processed the commit that is arriving.
+func (b *batchTracker) liftLimitsForCommit(storage server.StorageType) {
 	alreadyLifted := b.liftedUntil > 0
 	b.liftedUntil = b.arrivals
 	if alreadyLifted {
 		return
 	}
-	restore := b.guard.nodeLimits.Lift(b.guard.srv)
+	restore := b.guard.nodeLimits.Lift(b.guard.srv, storage)
 	go func() {
 		defer restore()
 		await.Until(context.Background(), commitPollInterval, func() (processed bool) {

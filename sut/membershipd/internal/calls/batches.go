@@ -74,6 +74,7 @@ type batch struct {
 	limitedCounts subjectCounts
 	uncounted     bool    // a message arrived while serverMiscounts was false
 	writes        []write // for the wildcardChecker
+	unchecked     bool    // a message with a wildcard condition did not fit into writes
 	writesSize    int     // estimated memory of writes, in bytes
 	lastActive    time.Time
 }
@@ -146,6 +147,8 @@ func (b *batchTracker) stage(id string, m seam.Arrival, added growth) {
 	if w := writeOf(m); staged.writesSize < maxWritesSize {
 		staged.writes = append(staged.writes, w)
 		staged.writesSize += len(w.subject) + len(w.wildcard) + recordOverhead
+	} else if w.wildcard != "" {
+		staged.unchecked = true
 	}
 	for subject := range added.subjects {
 		staged.subjects[subject]++
@@ -188,7 +191,7 @@ func (b *batchTracker) commit(id string, m seam.Arrival, config *server.StreamCo
 		return growth{}
 	}
 	if b.checkStorage && config.Replicas <= 1 {
-		b.liftLimitsForCommit()
+		b.liftLimitsForCommit(config.Storage)
 	}
 	b.wildcards.noteCommit(staged.writes)
 	return staged.growth
@@ -210,6 +213,8 @@ func (b *batchTracker) checkCommit(staged *batch, m seam.Arrival, config *server
 	case miscounts && b.exceedsSubjectLimit(staged, m, uint64(config.MaxMsgsPer)): //nolint:gosec // it is positive
 		b.guard.workarounds.Count(workaround.BatchEvicts)
 		return server.NewJSStreamStoreFailedError(server.ErrMaxMsgsPerSubject)
+	case staged.unchecked && config.Replicas > 1:
+		return server.NewJSStreamStoreFailedError(errSubjectsTooLong)
 	case !b.fits(config, b.queuedBytes+staged.bytes):
 		b.guard.workarounds.Count(workaround.BatchAtLimit)
 		return server.NewJSInsufficientResourcesError()
@@ -218,6 +223,9 @@ func (b *batchTracker) checkCommit(staged *batch, m seam.Arrival, config *server
 	b.guard.workarounds.CountIf(refusal != nil, workaround.ExpectedWildcard)
 	return refusal
 }
+
+var errSubjectsTooLong = errors.New("a batch's wildcard condition cannot be checked after 512 KiB of subjects; " +
+	"send a smaller batch")
 
 var errSourcedSubjectRepeated = errors.New("a batch with several messages on a subject that a source also writes " +
 	"could evict stored messages; send one message per subject, or remove the stream's max_msgs and max_bytes")
