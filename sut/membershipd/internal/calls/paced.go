@@ -43,11 +43,24 @@ func (s *stream) checkPacedDelivery(d seam.Delivery) {
 		d.Withdraw()
 		s.reapplyAcks(d.Ledger)
 	}
-	s.protectPaced(d.Ledger)
+	s.hookPaced(d.Ledger)
+	// Only the delayed message can have got below the floor. Looking at all pending messages would make each delivery
+	// slower than the last.
+	if d.Config().AckPolicy != server.AckNone && *d.AckFloor() >= d.Seq {
+		s.lowerAckFloor(d.Ledger)
+	}
 }
 
 // protectPaced corrects a locked, paced consumer's leader, and installs the hooks that keep it correct.
 func (s *stream) protectPaced(consumer seam.Ledger) {
+	s.hookPaced(consumer)
+	if consumer.Term() != 0 && consumer.Config().AckPolicy != server.AckNone {
+		s.lowerAckFloor(consumer) // a purge and the ack wait timer both drop the pending messages below the floor
+	}
+}
+
+// hookPaced installs the hooks in a leader's store and in its ack wait timer.
+func (s *stream) hookPaced(consumer seam.Ledger) {
 	if consumer.Term() == 0 { // a follower
 		return
 	}
@@ -57,7 +70,6 @@ func (s *stream) protectPaced(consumer seam.Ledger) {
 		return delayed
 	})
 	if consumer.Config().AckPolicy != server.AckNone {
-		s.lowerAckFloor(consumer) // a purge and the ack wait timer both drop the pending messages below the floor
 		consumer.BeforeAckWait(s.fixPacedState)
 	}
 }

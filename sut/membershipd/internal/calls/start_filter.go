@@ -16,6 +16,21 @@ import (
 // (filterIsAll). But a stream can hold other subjects too: from a source, from a subject transform, or from before an
 // update of its subjects.
 
+// keepFiltersApplied corrects the list of a consumer that has been elected, now and after each reset, which makes the
+// server build the list again.
+func (s *stream) keepFiltersApplied(c seam.Ledger) {
+	if c.Config().DeliverPolicy != server.DeliverLastPerSubject {
+		return
+	}
+	prune := func(c seam.Ledger) {
+		if c.HasSkipList() {
+			s.applyIgnoredFilters(c)
+		}
+	}
+	prune(c)
+	c.AfterReset(prune)
+}
+
 // applyIgnoredFilters removes the messages that do not match from a new consumer's list. It returns false if the server
 // cannot have listed such messages.
 func (s *stream) applyIgnoredFilters(c seam.Ledger) bool {

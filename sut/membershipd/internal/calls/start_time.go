@@ -30,11 +30,7 @@ func maySkipAtStart(c server.ConsumerConfig) bool {
 func (g *Guard) fixConsumerStart(e seam.Event) {
 	if s := g.openedStream(nameOf(e)); s != nil {
 		g.workarounds.CountIf(s.replica.SelectStart(e.Consumer), workaround.ConsumerStart)
-		s.ledgers.WithConsumer(e.Consumer, func(c seam.Ledger) {
-			if c.HasSkipList() {
-				s.applyIgnoredFilters(c)
-			}
-		})
+		s.ledgers.WithConsumer(e.Consumer, s.keepFiltersApplied)
 	}
 }
 

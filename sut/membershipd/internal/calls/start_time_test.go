@@ -166,6 +166,12 @@ func TestLastPerSubjectRespectsFiltersThatCoverTheStream(t *testing.T) {
 			if !slices.Equal(got, []uint64{3, 5, 8}) {
 				c.Errorf("the consumer delivers %v, want 3, 5 and 8", got)
 			}
+			if strings.Contains(consumer, "durable_name") {
+				c.check(c.api("CONSUMER.RESET."+name+".c", ""))
+				if _, seq := c.next(name); seq != 5 {
+					c.Errorf("after a reset, the consumer delivers %d, want 5", seq)
+				}
+			}
 		}
 	}
 	newCluster(t, true).all(map[string]func(*cluster, string){

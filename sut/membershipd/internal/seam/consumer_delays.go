@@ -12,34 +12,20 @@ import (
 // skips the message. The server calls the store through an interface, so a wrapper can correct each such update before
 // it reaches the disk.
 
-// A delayAwareStore is the store of a consumer that delays its deliveries.
-type delayAwareStore struct {
-	server.ConsumerStore
-
-	ledger    Ledger
-	isDelayed func(seq uint64) bool
-}
-
 // ProtectDelayed makes the consumer's store record no delivery that has not happened. The store calls isDelayed, with
 // the consumer's lock held, for a message that the leader has passed although no delivery is on record. isDelayed must
 // return true unless the consumer will never deliver that message. Repeated calls have no effect.
 func (l Ledger) ProtectDelayed(isDelayed func(seq uint64) bool) {
-	store := consumerStore.of(l.c)
-	if _, wrapped := (*store).(*delayAwareStore); !wrapped {
-		*store = &delayAwareStore{ConsumerStore: *store, ledger: l, isDelayed: isDelayed}
+	if s := l.hookStore(); s.isDelayed == nil {
+		s.isDelayed = isDelayed
 	}
-}
-
-// serverStore returns the server's own store, whether or not [Ledger.ProtectDelayed] has wrapped it.
-func serverStore(store server.ConsumerStore) server.ConsumerStore {
-	if wrapper, wrapped := store.(*delayAwareStore); wrapped {
-		return wrapper.ConsumerStore
-	}
-	return store
 }
 
 // Update leaves the delayed message out of state. Only the last message that the leader has taken can be delayed.
-func (s *delayAwareStore) Update(state *server.ConsumerState) error {
+func (s *hookedStore) Update(state *server.ConsumerState) error {
+	if s.isDelayed == nil {
+		return s.ConsumerStore.Update(state)
+	}
 	stored, err := s.BorrowState()
 	if err != nil {
 		return err
@@ -61,7 +47,7 @@ func (s *delayAwareStore) Update(state *server.ConsumerState) error {
 }
 
 // isLeaderPosition tells a copy of the leader's memory from another replica's snapshot, which must not be changed.
-func (s *delayAwareStore) isLeaderPosition(delivered server.SequencePair) bool {
+func (s *hookedStore) isLeaderPosition(delivered server.SequencePair) bool {
 	if !consumerLeader.of(s.ledger.c).Load() {
 		return false
 	}

@@ -19,6 +19,12 @@ var (
 	outConsumer = find[jsPubMsg, *consumer]("o") // nil unless the message is a delivery
 	newPull     = allocator[nextMsgReq]()
 	pullBody    = find[nextMsgReq, []byte]("msg")
+
+	consumerWaiting = find[consumer, *waitQueue]("waiting")
+	waitingHead     = find[waitQueue, *waitingRequest]("head")
+	waitingNext     = find[waitingRequest, *waitingRequest]("next")
+	waitingReply    = find[waitingRequest, string]("reply")
+	waitingMessages = find[waitingRequest, int]("n") // that the request still asks for
 )
 
 // replacementPullExpiry is how long the pull request that replaces a withdrawn delivery waits for a message.
@@ -62,10 +68,11 @@ func (m Machine) OnDeliveries(selects func(Ledger) bool, f func(Delivery)) {
 
 // Withdraw keeps the message from being sent. It does not change the consumer's record of the delivery.
 //
-// The server has counted the delivery against a client's pull request, and the client would wait for it in vain. So a
-// pull consumer gets another request for one message on that client's behalf.
+// The server has counted the delivery against a client's pull request, and the client would wait for it in vain. So the
+// request gets that count back. If the delivery has completed the request, the consumer gets another request for one
+// message on that client's behalf.
 func (d Delivery) Withdraw() {
-	if config := d.Config(); config.DeliverSubject == "" {
+	if config := d.Config(); config.DeliverSubject == "" && !d.refundPull() {
 		request := server.JSApiConsumerGetNextRequest{Batch: 1, Expires: replacementPullExpiry}
 		if config.MaxRequestExpires > 0 {
 			request.Expires = min(request.Expires, config.MaxRequestExpires)
@@ -82,6 +89,22 @@ func (d Delivery) Withdraw() {
 	*outSubject.of(d.msg) = ""
 	*outReply.of(d.msg) = ""
 	*outConsumer.of(d.msg) = nil
+}
+
+// refundPull lets the pull request that the delivery answers ask for one more message. It returns false if that request
+// no longer waits.
+func (d Delivery) refundPull() bool {
+	queue := *consumerWaiting.of(d.c)
+	if queue == nil {
+		return false
+	}
+	for request := *waitingHead.of(queue); request != nil; request = *waitingNext.of(request) {
+		if *waitingReply.of(request) == *outSubject.of(d.msg) {
+			*waitingMessages.of(request)++
+			return true
+		}
+	}
+	return false
 }
 
 // Next returns the consumer sequence of the leader's next delivery, and the stream sequence from which it looks for the

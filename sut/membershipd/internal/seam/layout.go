@@ -54,6 +54,8 @@ type (
 	msgBlock                    opaque
 	msgTrace                    opaque
 	nextMsgReq                  opaque
+	waitQueue                   opaque
+	waitingRequest              opaque
 	node                        opaque
 	nodeInfo                    opaque
 	peerState                   opaque
