@@ -14,6 +14,11 @@ import (
 //   - The server is clustered, so the stream accepts no writes before its election.
 //   - A storage limit was reached in the meantime.
 //   - The retention policy is interest, and the stream's consumers are not loaded yet.
+//
+// The server finds the interrupted batch through the headers of the stream's last message, and discards the batch if
+// that message is gone. An interest stream may have skipped the message, so new interest streams with one replica
+// cannot allow atomic batches (unsafe_settings.go). If the message has reached max_age, discarding is correct: the
+// earlier messages of the batch have expired too, and the rest belongs to the same commit and is just as old.
 
 // prepareBatchRecovery runs just before the server stores the rest of a batch.
 func (g *Guard) prepareBatchRecovery(e seam.Event) {
@@ -35,8 +40,9 @@ func (g *Guard) prepareBatchRecovery(e seam.Event) {
 }
 
 // wasCompleted reports whether the messages that seem to be missing from the stream's last batch were stored, and have
-// been removed since. The server looks only at the last message that is left, and a power failure can bring back its
-// copy of a completed batch. Storing those messages again would duplicate them.
+// been removed since. A power failure can bring back the server's copy of a completed batch, and storing those messages
+// again would duplicate them. The server takes the batch's position from the last sequence of the last block that is
+// not empty, which is below the stream's last sequence if all messages of the later blocks have been removed.
 func wasCompleted(store server.StreamStore, missing uint64) bool {
 	last, err := seam.Read(store.LoadLastMsg(">", nil))
 	var state server.StreamState

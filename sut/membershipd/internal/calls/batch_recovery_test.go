@@ -34,7 +34,7 @@ func TestACrashLeavesAWholeBatchOrNone(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			c := clusterOf(t, 3, true, func(c *cluster) { c.syncAlways = true })
-			c.create("S", replacingBatches+tc.stream)
+			c.createInherited("S", replacingBatches+tc.stream)
 			c.check(c.consumer("S", "c", ""))
 			c.publish("S", "z")
 			node := slices.IndexFunc(c.servers, func(srv *server.Server) bool {

@@ -53,6 +53,17 @@ var unsafeSettings = []unsafeSetting{{
 	workaround: workaround.MirrorDiscard,
 	present:    mirrorRejectsWhenFull,
 	refusal:    "a replicated mirror with the discard policy new would ignore its limits; " + mirrorAlternative,
+}, {
+	// After a crash, the server learns how much of a batch it has stored from the headers of the stream's last message
+	// (batch_recovery.go). A message without interest takes a sequence but leaves no headers, and the server's copy of
+	// the batch does not record the batch's first stream sequence. A stream in memory keeps nothing after a crash.
+	workaround: workaround.BatchAtLimit,
+	present: func(c *server.StreamConfig) bool {
+		return c.AllowAtomicPublish && c.Retention == server.InterestPolicy && c.Replicas == 1 &&
+			c.Storage != server.MemoryStorage
+	},
+	refusal: "with one replica and the retention policy interest, a crash could leave part of an atomic batch; " +
+		"use three replicas or another retention policy, or remove allow_atomic",
 }}
 
 const mirrorAlternative = "use the discard policy old, or remove max_msgs, max_bytes and discard_new_per_subject"

@@ -58,6 +58,24 @@ func TestMirrorsThatRejectMessagesAreRefused(t *testing.T) {
 	})
 }
 
+//workaround:test batch-at-limit
+func TestBatchesThatACrashCanCutAreRefused(t *testing.T) {
+	const single, atomic, interest = `,"num_replicas":1`, `,"allow_atomic":true`, `,"retention":"interest"`
+	refused := func(base, unsafe string) func(*cluster, string) {
+		return func(c *cluster, name string) { c.refusesOnlyNew(name, base, unsafe) }
+	}
+	allowed := func(more string) func(*cluster, string) {
+		return func(c *cluster, name string) { c.create(name, more) }
+	}
+	newCluster(t, true).all(map[string]func(*cluster, string){
+		"atomic":   refused(single+interest, atomic),
+		"interest": refused(single+atomic, interest),
+		"scaled":   refused(atomic+interest, single),
+		"memory":   allowed(single + atomic + interest + `,"storage":"memory"`),
+		"queue":    allowed(single + atomic + `,"retention":"workqueue"`),
+	})
+}
+
 // refusesOnlyNew checks that no stream can gain the unsafe settings, and that a stream that has them stays manageable.
 func (c *cluster) refusesOnlyNew(name, base, unsafe string) {
 	c.Helper()
