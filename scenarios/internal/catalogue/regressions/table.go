@@ -39,6 +39,8 @@ var bugTests = []testEntry{
 		test{calls, "TestAStorageLimitCutsNoBatch"}},
 	{Entry{"batch-crash", "A crash leaves all of an atomic batch or none of it."},
 		test{calls, "TestACrashLeavesAWholeBatchOrNone"}},
+	{Entry{"batch-interest", "An interest stream with one replica cannot allow atomic batches."},
+		test{calls, "TestBatchesThatACrashCanCutAreRefused"}},
 	{Entry{"batch-overtaken", "An accepted batch is finished although other streams use up the storage limit."},
 		test{calls, "TestABatchIsFinishedWhenOthersUseUpTheLimit"}},
 	{Entry{"broken-link", "Leaders move to a node that both ends of a broken link can reach."},
