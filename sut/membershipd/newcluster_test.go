@@ -110,7 +110,7 @@ func TestNewClusterOfFive(t *testing.T) {
 	}
 	c.start(t, 3)
 	c.untilHTTP(t, 3, "healthz", 503, "no quorum: 1 of 5")
-	c.nodes[3].signal(syscall.SIGSTOP) // or the first empty node would wait a minute for the others
+	c.nodes[3].signal(syscall.SIGSTOP) // or the first empty node would wait for the others
 	c.startAsNew(t, 0, 1, 2)
 	c.untilHTTP(t, 0, "healthz", 503, "known to be empty (n1, n2, n3)")
 	c.nodes[3].signal(syscall.SIGCONT)
