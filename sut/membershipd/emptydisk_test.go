@@ -13,7 +13,9 @@ func TestAnEmptyNodeJoinsAMajorityWhileAnotherNodeIsDown(t *testing.T) {
 	t.Parallel()
 	const emptied, down = 3, 4
 	c := newTestClusterOf(t, 5)
-	c.startAll(t)
+	for i := range c.configs {
+		c.start(t, i)
+	}
 	c.converge(t, 3, 0, 1, 2, emptied, down)
 	c.nodes[emptied].killAndWait()
 	c.nodes[down].killAndWait()
