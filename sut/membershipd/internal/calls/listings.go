@@ -109,6 +109,12 @@ type leaderView struct {
 	Confirmed bool
 }
 
+// A raftTerm includes the Raft node, because a stream that is scaled can get a new group whose terms start again.
+type raftTerm struct {
+	node server.RaftNode
+	term uint64
+}
+
 func (m *assignmentMonitor) leaderInView(name streamName) leaderView {
 	s := m.streamFor(name)
 	if s == nil {
@@ -121,16 +127,18 @@ func (m *assignmentMonitor) leaderInView(name streamName) leaderView {
 		}
 		return leaderView{}
 	}
-	// Read the term last. If an election intervenes, the term is then too new to be confirmed.
-	leader, leads := node.GroupLeader(), node.Leader()
 	term := node.Term()
+	leader, leads := node.GroupLeader(), node.Leader()
 	switch {
+	case node.Term() != term: // an election has intervened
+		return leaderView{}
 	case leader == m.self:
 		return leaderView{Leader: leader, Term: term, Confirmed: leads}
 	case !seam.Reachable(m.srv, leader):
 		return leaderView{}
 	}
-	return leaderView{Leader: leader, Term: term, Confirmed: term == s.confirmedTerm.Load()}
+	confirmed := s.confirmedTerm.Load()
+	return leaderView{Leader: leader, Term: term, Confirmed: confirmed != nil && *confirmed == raftTerm{node, term}}
 }
 
 // askForLeader returns the stream's confirmed leader, or "". answered is false if none of the peers has responded.
@@ -153,7 +161,7 @@ func (m *assignmentMonitor) askForLeader(ctx context.Context, name streamName,
 		return "", true
 	}
 	if s := m.streamFor(name); s != nil && own.Confirmed {
-		s.confirmedTerm.Store(own.Term)
+		s.confirmedTerm.Store(&raftTerm{s.replica.Node(), own.Term})
 	}
 	return view.Leader, true
 }

@@ -32,7 +32,7 @@ type stream struct {
 	nodes       atomic.Pointer[space.Nodes]     // the nodes that have replicas; see cacheNodes
 	wildcards   atomic.Pointer[wildcardChecker] // nil unless the workaround ExpectedWildcard is installed
 	// confirmedTerm is the last term whose leader has told this node that it has applied its log; see listings.go.
-	confirmedTerm atomic.Uint64
+	confirmedTerm atomic.Pointer[raftTerm]
 
 	once            sync.Once   // runs installWorkarounds
 	opened          atomic.Bool // installWorkarounds has set the fields from store to isolationLock
