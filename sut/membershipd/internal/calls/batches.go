@@ -144,12 +144,7 @@ func (b *batchTracker) stage(id string, m seam.Arrival, added growth) {
 	staged.bytes += added.bytes
 	staged.lastActive = time.Now()
 	staged.uncounted = staged.uncounted || added.subjects == nil
-	if w := writeOf(m); staged.writesSize < maxWritesSize {
-		staged.writes = append(staged.writes, w)
-		staged.writesSize += len(w.subject) + len(w.wildcard) + recordOverhead
-	} else if w.wildcard != "" {
-		staged.unchecked = true
-	}
+	staged.record(writeOf(m))
 	for subject := range added.subjects {
 		staged.subjects[subject]++
 		if seam.Header(m.Header, server.JSMsgRollup) == "" {
@@ -229,6 +224,19 @@ var errSubjectsTooLong = errors.New("a batch's wildcard condition cannot be chec
 
 var errSourcedSubjectRepeated = errors.New("a batch with several messages on a subject that a source also writes " +
 	"could evict stored messages; send one message per subject, or remove the stream's max_msgs and max_bytes")
+
+// record notes a message for the wildcardChecker, within the limit maxWritesSize.
+func (x *batch) record(w write) {
+	if x.writesSize < maxWritesSize {
+		x.writes = append(x.writes, w)
+		x.writesSize += len(w.subject) + len(w.wildcard) + recordOverhead
+		return
+	}
+	if x.writes[len(x.writes)-1] != unrecordedWrites {
+		x.writes = append(x.writes, unrecordedWrites)
+	}
+	x.unchecked = x.unchecked || w.wildcard != ""
+}
 
 // repeatsSourcedSubject reports whether the batch has several messages on a subject that a source may write too.
 func (x *batch) repeatsSourcedSubject(config *server.StreamConfig) bool {

@@ -35,6 +35,9 @@ type write struct {
 	wildcard string // the filter of the message's condition, or "" if it has no condition with a wildcard
 }
 
+// unrecordedWrites stands for the messages of a large batch that were not recorded. They may have any subjects.
+var unrecordedWrites = write{subject: ">"}
+
 func writeOf(m seam.Arrival) write {
 	w := write{subject: m.Subject}
 	if filter := seam.Header(m.Header, server.JSExpectedLastSubjSeqSubj); !server.IsValidLiteralSubject(filter) {
@@ -209,6 +212,9 @@ func (c *wildcardChecker) awaitsCheck(subject string) (found bool) {
 func (c *wildcardChecker) conflicts(w write, config *server.StreamConfig) bool {
 	matches := func(subject string) bool { return server.SubjectMatchesFilter(subject, w.wildcard) }
 	overlooked := func(earlier write) bool {
+		if earlier == unrecordedWrites {
+			return true
+		}
 		// The server decides between two publishes with the same wildcard, and lets the second one succeed if the first
 		// one fails.
 		return earlier.subject != "" && earlier.wildcard != w.wildcard &&

@@ -158,3 +158,30 @@ func TestAWildcardConditionOnSourcedSubjectsIsRefused(t *testing.T) {
 		"elsewhere":  publishes(`,"subject_transforms":[{"src":"NAME.*","dest":"other.{{wildcard(1)}}"}]`, "", false),
 	})
 }
+
+func TestAWildcardConditionSeesTheEndOfALargeBatch(t *testing.T) {
+	const name, size = "S", 1000
+	c := newCluster(t, true)
+	c.create(name, `,"subjects":["S.>"],"allow_atomic":true`)
+	c.publish(name, "z")
+	c.everyNodeKnows("S.z")
+	answers, err := c.js.Conn().SubscribeSync(nats.NewInbox())
+	c.check(err)
+	for round := range 5 {
+		hot := fmt.Sprint("S.hot", round)
+		for i := 1; i <= size; i++ {
+			m := &nats.Msg{Subject: "S." + strings.Repeat("x", 600),
+				Header: nats.Header{server.JSBatchId: {hot}, server.JSBatchSeq: {strconv.Itoa(i)}}}
+			if i == size {
+				m.Subject = hot + ".a"
+				m.Header.Set(server.JSBatchCommit, "1")
+			}
+			c.check(c.js.Conn().PublishMsg(m))
+		}
+		c.check(c.js.Conn().PublishMsg(&nats.Msg{Subject: hot + ".b", Reply: answers.Subject,
+			Header: nats.Header{server.JSExpectedLastSubjSeqSubj: {hot + ".*"}, server.JSExpectedLastSubjSeq: {"0"}}}))
+		if ack := c.answer(answers); ack.Error == nil {
+			c.Fatalf("the write with a false condition is stored as message %d", ack.Sequence)
+		}
+	}
+}
