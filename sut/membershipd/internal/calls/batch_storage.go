@@ -93,7 +93,7 @@ func (b *batchTracker) fits(config *server.StreamConfig, bytes int64) bool {
 	return config.MaxBytes-int64(b.stream.state().Bytes) <= b.guard.freeBytes(config.Storage) //nolint:gosec // < 2^63
 }
 
-// liftLimitsForCommit lifts the node's limit for the storage type until the stream has processed the commit that is arriving.
+// liftLimitsForCommit lifts the node's limit for a storage type until the stream has processed the arriving commit.
 func (b *batchTracker) liftLimitsForCommit(storage server.StorageType) {
 	alreadyLifted := b.liftedUntil > 0
 	b.liftedUntil = b.arrivals
