@@ -125,13 +125,15 @@ func TestPublishOrderSurvivesElections(t *testing.T) {
 			for range 5 {
 				former := c.leaderOfLog(t, js)
 				servertest.RetryUntil(t, "the leader steps down", func(ctx context.Context) bool {
-					_, _ = nc.RequestWithContext(ctx, "$JS.API.STREAM.LEADER.STEPDOWN.LOG", nil)
 					stream, err := js.Stream(ctx, "LOG")
 					if err != nil {
 						return false
 					}
-					leader := stream.CachedInfo().Cluster.Leader
-					return leader != "" && leader != c.configs[former].Name
+					leader, formerName := stream.CachedInfo().Cluster.Leader, c.configs[former].Name
+					if leader == formerName { // any other request would depose its successor
+						_, _ = nc.RequestWithContext(ctx, "$JS.API.STREAM.LEADER.STEPDOWN.LOG", nil)
+					}
+					return leader != "" && leader != formerName
 				})
 			}
 		})
