@@ -129,6 +129,16 @@ func outcomeOf(err error) outcome {
 	return unknown
 }
 
+// outcomeOfBroadcast is outcomeOf for an API request, which every node receives. A node that sees no meta leader
+// responds "temporarily unavailable", although a stream leader that still sees one executes the same request.
+func outcomeOfBroadcast(err error) outcome {
+	const temporarilyUnavailable = 10008
+	if apiErr, ok := errors.AsType[*jetstream.APIError](err); ok && apiErr.ErrorCode == temporarilyUnavailable {
+		return unknown
+	}
+	return outcomeOf(err)
+}
+
 // An apiResponse has the fields of JetStream API responses that the test reads.
 type apiResponse struct {
 	Error              *jetstream.APIError
@@ -215,7 +225,7 @@ func (c *client) erase(ctx context.Context, target, endpoint, body string) {
 	}
 	r := request{action: erase, target: target, start: now()}
 	_, err := callAPI(ctx, c.js, endpoint+c.name, body)
-	c.add(r, outcomeOf(err))
+	c.add(r, outcomeOfBroadcast(err))
 	c.removed[target] = err == nil
 }
 
