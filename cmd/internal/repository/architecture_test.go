@@ -170,7 +170,7 @@ var scenarioLayers = []struct {
 	name    string
 	folders string // below scenarios, with their subfolders; "." is only the package scenarios itself
 }{
-	{"base", "internal/base admission room"},
+	{"base", "internal/base admission"},
 	{"engine", "engine workload traffic"},
 	{"app", "internal/app"},
 	{"plan", "internal/plan"},
