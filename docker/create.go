@@ -19,10 +19,10 @@ import (
 	"github.com/moby/moby/client"
 	"github.com/testcontainers/testcontainers-go"
 
+	ports "github.com/unibus/unibus/sut/base/loopback"
 	"github.com/unibus/unibus/sut/cluster"
 	"github.com/unibus/unibus/sut/cluster/agent"
 	"github.com/unibus/unibus/sut/cluster/launch"
-	ports "github.com/unibus/unibus/sut/loopback"
 )
 
 // create creates a container and does not start it. It finishes even if ctx ends, so that no

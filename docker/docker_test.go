@@ -18,7 +18,7 @@ import (
 	"github.com/unibus/unibus/docker"
 	"github.com/unibus/unibus/faults"
 	"github.com/unibus/unibus/reports/history"
-	"github.com/unibus/unibus/sut/await"
+	"github.com/unibus/unibus/sut/base/await"
 	"github.com/unibus/unibus/sut/cluster"
 	"github.com/unibus/unibus/sut/cluster/observe"
 	"github.com/unibus/unibus/sut/cluster/program"

@@ -12,8 +12,8 @@ import (
 	"github.com/testcontainers/testcontainers-go"
 
 	"github.com/unibus/unibus/docker"
+	"github.com/unibus/unibus/sut/base/loopback"
 	"github.com/unibus/unibus/sut/cluster/program"
-	"github.com/unibus/unibus/sut/loopback"
 )
 
 // bound is far above what anything here takes on a loaded machine.

@@ -13,12 +13,12 @@ import (
 	"github.com/moby/moby/api/types/container"
 	"github.com/moby/moby/client"
 
-	"github.com/unibus/unibus/sut/await"
+	"github.com/unibus/unibus/sut/base/await"
+	ports "github.com/unibus/unibus/sut/base/loopback"
 	"github.com/unibus/unibus/sut/cluster"
 	"github.com/unibus/unibus/sut/cluster/agent"
 	"github.com/unibus/unibus/sut/cluster/launch"
 	"github.com/unibus/unibus/sut/cluster/powerfs/host"
-	ports "github.com/unibus/unibus/sut/loopback"
 )
 
 // Ports of a node.

@@ -12,7 +12,7 @@ import (
 	"github.com/testcontainers/testcontainers-go"
 
 	"github.com/unibus/unibus/docker/internal/job"
-	"github.com/unibus/unibus/sut/await"
+	"github.com/unibus/unibus/sut/base/await"
 )
 
 const (

@@ -14,8 +14,8 @@ import (
 	"testing"
 
 	"github.com/unibus/unibus/docker"
+	"github.com/unibus/unibus/sut/base/flock"
 	"github.com/unibus/unibus/sut/cluster"
-	"github.com/unibus/unibus/sut/flock"
 )
 
 const (

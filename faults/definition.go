@@ -6,8 +6,8 @@ import (
 	"slices"
 	"time"
 
+	"github.com/unibus/unibus/sut/base/spelling"
 	"github.com/unibus/unibus/sut/cluster"
-	"github.com/unibus/unibus/sut/spelling"
 )
 
 // This file defines the entries of the fault catalogue. A step of a test plan names a fault or an

@@ -10,9 +10,9 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/unibus/unibus/sut/base/release"
 	"github.com/unibus/unibus/sut/cluster"
 	"github.com/unibus/unibus/sut/cluster/observe"
-	"github.com/unibus/unibus/sut/spelling"
 	"github.com/unibus/unibus/sut/store"
 )
 
@@ -90,7 +90,7 @@ func (c *console) varz(ctx context.Context, id cluster.NodeID) (v varz, err erro
 // cluster failure.
 func (c *console) requireRelease(ctx context.Context, since string) error {
 	for _, n := range c.domainNodes() {
-		if v, err := c.varz(ctx, n.ID()); err == nil && spelling.ReleaseBefore(v.Version, since) {
+		if v, err := c.varz(ctx, n.ID()); err == nil && release.Before(v.Version, since) {
 			return refusef("it needs nats-server %s or later, and %s runs v%s", since, n.ID(), v.Version)
 		}
 	}

@@ -5,7 +5,7 @@ import (
 	"errors"
 	"time"
 
-	"github.com/unibus/unibus/sut/await"
+	"github.com/unibus/unibus/sut/base/await"
 )
 
 // This file defines the operator action recreate-stream, which replaces a stream with an empty one of the same name.

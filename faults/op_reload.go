@@ -10,8 +10,8 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/unibus/unibus/sut/base/spelling"
 	"github.com/unibus/unibus/sut/cluster"
-	"github.com/unibus/unibus/sut/spelling"
 )
 
 // This file defines the operator action reload, which changes the configuration file of running nats-servers and

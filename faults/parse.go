@@ -6,8 +6,8 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/unibus/unibus/sut/base/spelling"
 	"github.com/unibus/unibus/sut/cluster"
-	"github.com/unibus/unibus/sut/spelling"
 )
 
 // This file parses the target of a fault as users write it in an experiment or a test, such as "leader of ORDERS".

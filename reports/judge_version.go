@@ -11,8 +11,8 @@ import (
 	"strings"
 	"sync"
 
+	"github.com/unibus/unibus/sut/base/spelling"
 	"github.com/unibus/unibus/sut/knownbugs"
-	"github.com/unibus/unibus/sut/spelling"
 )
 
 // This file computes [Proof.JudgedBy], the digest of all code that checks a history or renders a report.
@@ -33,7 +33,7 @@ var checkerModules = map[string]string{"github.com/anishathalye/porcupine": "v1.
 func checkerFiles() map[string][]byte {
 	folders := knownbugs.Sources()
 	folders["reports"] = sources
-	folders["sut/spelling"] = spelling.Source
+	folders["sut/base/spelling"] = spelling.Source
 	files := map[string][]byte{}
 	for folder, embedded := range folders {
 		// Embedded files can always be read.

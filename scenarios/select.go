@@ -8,8 +8,8 @@ import (
 
 	"github.com/unibus/unibus/scenarios/engine"
 	"github.com/unibus/unibus/scenarios/internal/catalogue/label"
+	"github.com/unibus/unibus/sut/base/spelling"
 	"github.com/unibus/unibus/sut/cluster"
-	"github.com/unibus/unibus/sut/spelling"
 )
 
 // Select picks scenarios from a comma-separated list of names, families and other labels of the suite,

@@ -25,7 +25,7 @@ import (
 
 	"github.com/unibus/unibus/docker"
 	"github.com/unibus/unibus/reports"
-	"github.com/unibus/unibus/sut/flock"
+	"github.com/unibus/unibus/sut/base/flock"
 )
 
 // Bounds of the tests that end a run in ways it did not ask for. They are far above what is seen; a

@@ -13,8 +13,8 @@ import (
 
 	"github.com/unibus/unibus/scenarios/bench"
 	"github.com/unibus/unibus/scenarios/runner"
+	"github.com/unibus/unibus/sut/base/spelling"
 	"github.com/unibus/unibus/sut/cluster"
-	"github.com/unibus/unibus/sut/spelling"
 )
 
 // benchFlags are those of 'chaos bench'.

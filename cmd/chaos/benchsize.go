@@ -13,8 +13,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/unibus/unibus/scenarios/bench"
+	"github.com/unibus/unibus/sut/base/spelling"
 	"github.com/unibus/unibus/sut/cluster/process"
-	"github.com/unibus/unibus/sut/spelling"
 )
 
 // This file implements 'chaos bench --at-size', which compares membershipd with a baseline, usually plain nats-server,

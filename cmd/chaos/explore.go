@@ -18,9 +18,9 @@ import (
 	"github.com/unibus/unibus/scenarios/engine"
 	"github.com/unibus/unibus/scenarios/explore"
 	"github.com/unibus/unibus/scenarios/runner"
+	"github.com/unibus/unibus/sut/base/spelling"
 	"github.com/unibus/unibus/sut/cluster"
 	"github.com/unibus/unibus/sut/cluster/program"
-	"github.com/unibus/unibus/sut/spelling"
 )
 
 // exploreFlags are common to the commands that use exact simulated runs.

@@ -19,7 +19,7 @@ import (
 	"github.com/unibus/unibus/cmd/internal/buildinfo"
 	"github.com/unibus/unibus/reports"
 	"github.com/unibus/unibus/reports/text"
-	"github.com/unibus/unibus/sut/spelling"
+	"github.com/unibus/unibus/sut/base/spelling"
 )
 
 // version is set by the linker in releases.

@@ -16,7 +16,7 @@ import (
 	"github.com/unibus/unibus/reports"
 	"github.com/unibus/unibus/reports/gate"
 	"github.com/unibus/unibus/scenarios/runner"
-	"github.com/unibus/unibus/sut/spelling"
+	"github.com/unibus/unibus/sut/base/spelling"
 )
 
 // This file and the other nightly*.go files implement 'chaos nightly'.

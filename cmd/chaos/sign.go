@@ -17,8 +17,8 @@ import (
 	"github.com/unibus/unibus/reports"
 	"github.com/unibus/unibus/reports/attest"
 	"github.com/unibus/unibus/reports/gate"
+	"github.com/unibus/unibus/sut/base/spelling"
 	"github.com/unibus/unibus/sut/secret"
-	"github.com/unibus/unibus/sut/spelling"
 )
 
 // publicSuffix ends the name of the public half of a key pair.

@@ -21,7 +21,7 @@ import (
 	"github.com/nats-io/nats.go"
 
 	"github.com/unibus/unibus/cmd/membershipd/internal/dev"
-	"github.com/unibus/unibus/sut/await"
+	"github.com/unibus/unibus/sut/base/await"
 )
 
 // patience bounds the wait for anything that must happen, also on a starved machine.

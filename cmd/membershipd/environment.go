@@ -10,8 +10,8 @@ import (
 
 	"github.com/spf13/pflag"
 
+	"github.com/unibus/unibus/sut/base/spelling"
 	"github.com/unibus/unibus/sut/membershipd"
-	"github.com/unibus/unibus/sut/spelling"
 )
 
 // environment holds the variables of the process.

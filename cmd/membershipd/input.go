@@ -3,7 +3,7 @@ package main
 import (
 	"io"
 
-	"github.com/unibus/unibus/sut/spelling"
+	"github.com/unibus/unibus/sut/base/spelling"
 )
 
 // readText reads a text file of at most limit bytes, and normalizes its encoding and line endings. The path "-"

@@ -13,11 +13,11 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/unibus/unibus/cmd/membershipd/internal/natsusers"
+	"github.com/unibus/unibus/sut/base/durable"
+	"github.com/unibus/unibus/sut/base/spelling"
 	"github.com/unibus/unibus/sut/client"
 	"github.com/unibus/unibus/sut/membershipd/backup"
 	"github.com/unibus/unibus/sut/membershipd/control"
-	"github.com/unibus/unibus/sut/membershipd/durable"
-	"github.com/unibus/unibus/sut/spelling"
 )
 
 // This file implements the --users flag of "membershipd move". "move in" turns the users of a nats-server

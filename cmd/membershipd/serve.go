@@ -13,8 +13,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/unibus/unibus/cmd/internal/buildinfo"
+	"github.com/unibus/unibus/sut/base/spelling"
 	"github.com/unibus/unibus/sut/membershipd"
-	"github.com/unibus/unibus/sut/spelling"
 )
 
 const serveExample = `  membershipd serve --name n1 --data-dir /var/lib/unibus --routes n1:6222,n2:6222,n3:6222 \

@@ -15,7 +15,7 @@ import (
 
 	"github.com/unibus/unibus/docker"
 	"github.com/unibus/unibus/docker/internal/job"
-	"github.com/unibus/unibus/sut/await"
+	"github.com/unibus/unibus/sut/base/await"
 	"github.com/unibus/unibus/sut/cluster"
 	"github.com/unibus/unibus/sut/cluster/launch"
 )

@@ -15,9 +15,9 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/unibus/unibus/faults/faultd"
+	"github.com/unibus/unibus/sut/base/loopback"
 	"github.com/unibus/unibus/sut/cluster"
 	"github.com/unibus/unibus/sut/cluster/agent"
-	"github.com/unibus/unibus/sut/loopback"
 )
 
 // listenAndReserve returns an address with a listener and one without.

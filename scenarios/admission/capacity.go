@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/unibus/unibus/scenarios/internal/base/queue"
-	"github.com/unibus/unibus/sut/await"
+	"github.com/unibus/unibus/sut/base/await"
 	"github.com/unibus/unibus/sut/pki"
 )
 

@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"github.com/unibus/unibus/scenarios/internal/base/queue"
-	"github.com/unibus/unibus/sut/await"
+	"github.com/unibus/unibus/sut/base/await"
 )
 
 func TestStarvedClustersLowerTheCapacity(t *testing.T) {

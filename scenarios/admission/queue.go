@@ -16,8 +16,8 @@ import (
 
 	"github.com/unibus/unibus/scenarios/internal/base/queue"
 	"github.com/unibus/unibus/scenarios/internal/base/stall"
-	"github.com/unibus/unibus/sut/await"
-	"github.com/unibus/unibus/sut/proc"
+	"github.com/unibus/unibus/sut/base/await"
+	"github.com/unibus/unibus/sut/base/proc"
 )
 
 // Queue is shared by all processes that use the same folder. Clusters start in the order in which they

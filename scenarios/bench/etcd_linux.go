@@ -19,8 +19,8 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/unibus/unibus/scenarios/workload/pace"
-	"github.com/unibus/unibus/sut/await"
-	"github.com/unibus/unibus/sut/loopback"
+	"github.com/unibus/unibus/sut/base/await"
+	"github.com/unibus/unibus/sut/base/loopback"
 )
 
 // This file runs etcd for the failover benchmark, as a reference for how fast another Raft system recovers. A system

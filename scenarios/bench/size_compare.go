@@ -6,7 +6,7 @@ import (
 	"syscall"
 
 	"github.com/unibus/unibus/scenarios/workload/pace"
-	"github.com/unibus/unibus/sut/await"
+	"github.com/unibus/unibus/sut/base/await"
 	"github.com/unibus/unibus/sut/cluster"
 	"github.com/unibus/unibus/sut/cluster/observe"
 	"github.com/unibus/unibus/sut/membershipd/health"

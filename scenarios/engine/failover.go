@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"github.com/unibus/unibus/scenarios/internal/base/failover"
-	"github.com/unibus/unibus/sut/await"
+	"github.com/unibus/unibus/sut/base/await"
 	"github.com/unibus/unibus/sut/cluster/observe"
 )
 

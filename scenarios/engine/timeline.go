@@ -8,7 +8,7 @@ import (
 
 	"github.com/unibus/unibus/scenarios/internal/base/queue"
 	"github.com/unibus/unibus/scenarios/internal/base/verb"
-	"github.com/unibus/unibus/sut/await"
+	"github.com/unibus/unibus/sut/base/await"
 )
 
 // This file schedules a scenario's steps. Most steps run one after another. Consecutive steps that have a start

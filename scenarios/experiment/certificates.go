@@ -6,9 +6,9 @@ import (
 	"path/filepath"
 
 	"github.com/unibus/unibus/scenarios/internal/app"
+	"github.com/unibus/unibus/sut/base/spelling"
 	"github.com/unibus/unibus/sut/cluster"
 	"github.com/unibus/unibus/sut/cluster/natsconf"
-	"github.com/unibus/unibus/sut/spelling"
 )
 
 // certificate is an entry of 'cluster.certificates': a TLS certificate that the user's servers present in

@@ -10,7 +10,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/unibus/unibus/sut/spelling"
+	"github.com/unibus/unibus/sut/base/spelling"
 )
 
 // This file translates the settings in a file of streams or consumers to the keys and values of the JetStream API.

@@ -12,7 +12,7 @@ import (
 	"github.com/joho/godotenv"
 	"go.yaml.in/yaml/v3"
 
-	"github.com/unibus/unibus/sut/spelling"
+	"github.com/unibus/unibus/sut/base/spelling"
 )
 
 // This file implements the 'env_file' key of an experiment file, which lets the application's 'env' and 'args' refer

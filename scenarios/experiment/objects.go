@@ -12,8 +12,8 @@ import (
 
 	"github.com/unibus/unibus/scenarios/internal/plan/load"
 	"github.com/unibus/unibus/scenarios/workload"
+	"github.com/unibus/unibus/sut/base/spelling"
 	"github.com/unibus/unibus/sut/cluster"
-	"github.com/unibus/unibus/sut/spelling"
 )
 
 // This file turns the entries of 'streams', 'buckets' and 'consumers' into the objects that a run creates.

@@ -14,7 +14,7 @@ import (
 	"go.yaml.in/yaml/v3"
 
 	"github.com/unibus/unibus/scenarios/internal/plan/script"
-	"github.com/unibus/unibus/sut/spelling"
+	"github.com/unibus/unibus/sut/base/spelling"
 )
 
 // This file decodes the scalars in a script: the values that a step sends, and the values that it expects.

@@ -13,8 +13,8 @@ import (
 	"github.com/unibus/unibus/faults"
 	"github.com/unibus/unibus/scenarios/engine"
 	"github.com/unibus/unibus/scenarios/internal/base/verb"
+	"github.com/unibus/unibus/sut/base/spelling"
 	"github.com/unibus/unibus/sut/cluster"
-	"github.com/unibus/unibus/sut/spelling"
 )
 
 // This file converts the entries of 'faults' in an experiment file to steps for the engine, which executes them.

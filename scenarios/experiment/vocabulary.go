@@ -9,8 +9,8 @@ import (
 	"strings"
 
 	"github.com/unibus/unibus/scenarios/internal/app"
+	"github.com/unibus/unibus/sut/base/spelling"
 	"github.com/unibus/unibus/sut/cluster"
-	"github.com/unibus/unibus/sut/spelling"
 )
 
 // This file defines the values that keys of an experiment file accept, and the hints for a misspelled key or value. A

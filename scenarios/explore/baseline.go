@@ -11,8 +11,8 @@ import (
 	"slices"
 
 	"github.com/unibus/unibus/scenarios/internal/base/failover"
+	"github.com/unibus/unibus/sut/base/release"
 	"github.com/unibus/unibus/sut/cluster/program"
-	"github.com/unibus/unibus/sut/spelling"
 )
 
 // This file compares the failures of the build under test with a baseline build, so that a search reports
@@ -81,7 +81,7 @@ func (s Setup) Against(ctx context.Context, build string, log io.Writer) (Setup,
 // two builds' versions, because the baseline must be able to repeat every run.
 func (s Setup) oldestRelease() string {
 	own := s.job.Build.Version
-	if s.baseline != nil && spelling.ReleaseBefore(s.baseline.job.Build.Version, own) {
+	if s.baseline != nil && release.Before(s.baseline.job.Build.Version, own) {
 		return s.baseline.job.Build.Version
 	}
 	return own

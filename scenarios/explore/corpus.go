@@ -12,7 +12,7 @@ import (
 	"slices"
 
 	"github.com/unibus/unibus/scenarios/engine"
-	"github.com/unibus/unibus/sut/spelling"
+	"github.com/unibus/unibus/sut/base/spelling"
 )
 
 // This file implements the corpus, which guides the search by coverage as in a fuzzer and carries over from one

@@ -18,9 +18,9 @@ import (
 	"github.com/unibus/unibus/scenarios/internal/plan"
 	"github.com/unibus/unibus/scenarios/internal/plan/planner"
 	"github.com/unibus/unibus/scenarios/simulated"
+	"github.com/unibus/unibus/sut/base/spelling"
 	"github.com/unibus/unibus/sut/cluster"
 	"github.com/unibus/unibus/sut/cluster/simulation"
-	"github.com/unibus/unibus/sut/spelling"
 )
 
 // FindingFormat names the layout of a finding.

@@ -14,8 +14,8 @@ import (
 	"github.com/unibus/unibus/reports/check"
 	"github.com/unibus/unibus/scenarios/internal/plan"
 	"github.com/unibus/unibus/scenarios/internal/run/planfile"
+	"github.com/unibus/unibus/sut/base/spelling"
 	"github.com/unibus/unibus/sut/cluster"
-	"github.com/unibus/unibus/sut/spelling"
 )
 
 // This file prepares the export of a script, a fixed list of requests and faults, as a standalone Go test for

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/unibus/unibus/scenarios/natstest"
-	"github.com/unibus/unibus/sut/await"
+	"github.com/unibus/unibus/sut/base/await"
 	"github.com/unibus/unibus/sut/cluster"
 )
 

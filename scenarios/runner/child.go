@@ -13,7 +13,7 @@ import (
 	"time"
 
 	"github.com/unibus/unibus/reports"
-	"github.com/unibus/unibus/sut/proc"
+	"github.com/unibus/unibus/sut/base/proc"
 )
 
 // childGrace is how long a child may take to remove its cluster after Ctrl-C.

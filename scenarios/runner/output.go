@@ -12,8 +12,8 @@ import (
 	"syscall"
 
 	"github.com/unibus/unibus/reports"
-	"github.com/unibus/unibus/sut/await"
-	"github.com/unibus/unibus/sut/flock"
+	"github.com/unibus/unibus/sut/base/await"
+	"github.com/unibus/unibus/sut/base/flock"
 )
 
 // LockFile is the file that a run locks while it writes to an output folder, because another run

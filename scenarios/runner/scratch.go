@@ -8,8 +8,8 @@ import (
 	"path/filepath"
 	"strings"
 
+	"github.com/unibus/unibus/sut/base/flock"
 	"github.com/unibus/unibus/sut/cluster/process"
-	"github.com/unibus/unibus/sut/flock"
 )
 
 const runDirPrefix = "unibus-run-"

@@ -20,9 +20,9 @@ import (
 	"github.com/unibus/unibus/scenarios/engine"
 	"github.com/unibus/unibus/scenarios/regress"
 	"github.com/unibus/unibus/scenarios/runner"
+	"github.com/unibus/unibus/sut/base/release"
 	"github.com/unibus/unibus/sut/cluster"
 	"github.com/unibus/unibus/sut/cluster/program"
-	"github.com/unibus/unibus/sut/spelling"
 )
 
 // Options of [Run].
@@ -303,7 +303,7 @@ func (t *tracker) control(ctx context.Context, b regress.PublishedBug, sc engine
 const maxRetries = 2
 
 // formsBadly reports whether clusters of a release may fail to form: see cluster.Spec.FullHealth.
-func formsBadly(version string) bool { return spelling.ReleaseBefore(version, "v2.11") }
+func formsBadly(version string) bool { return release.Before(version, "v2.11") }
 
 // conclusive returns the first run in which the cluster formed, or the last one, and its seed.
 func (t *tracker) conclusive(ctx context.Context, b regress.PublishedBug, sc engine.Scenario, version string,

@@ -11,7 +11,7 @@ import (
 
 	"github.com/unibus/unibus/reports/history"
 	"github.com/unibus/unibus/scenarios/workload/pace"
-	"github.com/unibus/unibus/sut/await"
+	"github.com/unibus/unibus/sut/base/await"
 )
 
 // Aging publishes messages to streams with a maximum age. The steps of a scenario call Publish,

@@ -16,7 +16,7 @@ import (
 	"github.com/unibus/unibus/reports/history"
 	"github.com/unibus/unibus/scenarios/internal/base/inventory"
 	"github.com/unibus/unibus/scenarios/internal/base/subject"
-	"github.com/unibus/unibus/sut/await"
+	"github.com/unibus/unibus/sut/base/await"
 )
 
 // This file has the lookups and probes that an observer, the test client that watches one stream, performs during and

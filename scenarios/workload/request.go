@@ -15,7 +15,7 @@ import (
 	"github.com/unibus/unibus/reports/history"
 	"github.com/unibus/unibus/scenarios/internal/base/subject"
 	"github.com/unibus/unibus/scenarios/workload/pace"
-	"github.com/unibus/unibus/sut/await"
+	"github.com/unibus/unibus/sut/base/await"
 )
 
 // This file tests core NATS request-reply during faults. It records every request, its arrival at a responder and the

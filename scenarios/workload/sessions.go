@@ -15,7 +15,7 @@ import (
 
 	"github.com/unibus/unibus/reports/history"
 	"github.com/unibus/unibus/scenarios/workload/pace"
-	"github.com/unibus/unibus/sut/await"
+	"github.com/unibus/unibus/sut/base/await"
 )
 
 // ExpiringSession is the prefix of keys that expire. Other keys are deleted or purged.

@@ -11,7 +11,7 @@ import (
 	"sync"
 	"sync/atomic"
 
-	"github.com/unibus/unibus/sut/internal/release"
+	"github.com/unibus/unibus/sut/base/release"
 )
 
 // The meta group assigns every stream and consumer to servers. This file finds the two ways in

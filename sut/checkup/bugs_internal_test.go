@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/unibus/unibus/sut/internal/release"
+	"github.com/unibus/unibus/sut/base/release"
 	"github.com/unibus/unibus/sut/internal/serverbugs"
 )
 

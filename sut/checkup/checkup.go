@@ -9,7 +9,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/unibus/unibus/sut/await"
+	"github.com/unibus/unibus/sut/base/await"
 )
 
 // ErrNoAnswer means that no server could be asked.

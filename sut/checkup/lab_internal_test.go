@@ -14,7 +14,7 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 	"github.com/nats-io/nats.go/jetstream"
 
-	"github.com/unibus/unibus/sut/await"
+	"github.com/unibus/unibus/sut/base/await"
 )
 
 // labStates are what becomes of a lab before the tools look at it.

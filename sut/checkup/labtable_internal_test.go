@@ -13,7 +13,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/unibus/unibus/sut/await"
+	"github.com/unibus/unibus/sut/base/await"
 )
 
 // labAge is how long a state lasts before the tools look. It exceeds the thresholds of all three.

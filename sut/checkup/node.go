@@ -7,7 +7,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/unibus/unibus/sut/internal/release"
+	"github.com/unibus/unibus/sut/base/release"
 )
 
 // This file reads one server's monitoring endpoints for 'chaos check', which examines a running cluster without

@@ -10,7 +10,7 @@ import (
 
 	"golang.org/x/mod/semver"
 
-	"github.com/unibus/unibus/sut/internal/release"
+	"github.com/unibus/unibus/sut/base/release"
 )
 
 // This file builds a finding's proof: a shell command that writes an experiment file and runs it

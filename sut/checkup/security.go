@@ -11,7 +11,7 @@ import (
 
 	"github.com/nats-io/nats.go"
 
-	"github.com/unibus/unibus/sut/internal/release"
+	"github.com/unibus/unibus/sut/base/release"
 )
 
 // This file checks how well the servers' ports are protected: authentication, TLS and certificate

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/unibus/unibus/sut/internal/release"
+	"github.com/unibus/unibus/sut/base/release"
 )
 
 var settingChecks = []check{

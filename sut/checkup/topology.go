@@ -7,7 +7,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/unibus/unibus/sut/internal/release"
+	"github.com/unibus/unibus/sut/base/release"
 )
 
 // This file has the checks with which a checkup finds broken links between the servers of a live deployment. They read

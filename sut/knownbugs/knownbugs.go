@@ -5,7 +5,7 @@ package knownbugs
 import (
 	"embed"
 
-	"github.com/unibus/unibus/sut/internal/release"
+	"github.com/unibus/unibus/sut/base/release"
 	"github.com/unibus/unibus/sut/internal/serverbugs"
 )
 
@@ -48,6 +48,6 @@ var ownSource embed.FS
 // directories in the module. Package reports includes them in its digest of all code that can affect a report.
 func Sources() map[string]embed.FS {
 	return map[string]embed.FS{
-		"sut/knownbugs": ownSource, "sut/internal/release": release.Source, "sut/internal/serverbugs": serverbugs.Source,
+		"sut/knownbugs": ownSource, "sut/base/release": release.Source, "sut/internal/serverbugs": serverbugs.Source,
 	}
 }

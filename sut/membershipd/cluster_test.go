@@ -22,8 +22,8 @@ import (
 
 	"github.com/nats-io/nkeys"
 
+	"github.com/unibus/unibus/sut/base/loopback"
 	"github.com/unibus/unibus/sut/internal/child"
-	"github.com/unibus/unibus/sut/loopback"
 	"github.com/unibus/unibus/sut/membershipd"
 	"github.com/unibus/unibus/sut/membershipd/control"
 	"github.com/unibus/unibus/sut/membershipd/health"

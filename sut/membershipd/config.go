@@ -8,12 +8,12 @@ import (
 	"strings"
 	"time"
 
+	"github.com/unibus/unibus/sut/base/spelling"
 	"github.com/unibus/unibus/sut/membershipd/certs"
 	"github.com/unibus/unibus/sut/membershipd/clock"
 	"github.com/unibus/unibus/sut/membershipd/internal/failover"
 	"github.com/unibus/unibus/sut/membershipd/internal/settings"
 	"github.com/unibus/unibus/sut/membershipd/repair"
-	"github.com/unibus/unibus/sut/spelling"
 )
 
 // Defaults and limits of the settings.

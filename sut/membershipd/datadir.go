@@ -8,8 +8,8 @@ import (
 	"os"
 	"path/filepath"
 
-	"github.com/unibus/unibus/sut/flock"
-	"github.com/unibus/unibus/sut/membershipd/durable"
+	"github.com/unibus/unibus/sut/base/durable"
+	"github.com/unibus/unibus/sut/base/flock"
 	"github.com/unibus/unibus/sut/membershipd/streams"
 )
 

@@ -7,7 +7,7 @@ import (
 	"syscall"
 	"testing"
 
-	"github.com/unibus/unibus/sut/flock"
+	"github.com/unibus/unibus/sut/base/flock"
 )
 
 func TestCopyOfADescriptorKeepsNoLock(t *testing.T) {

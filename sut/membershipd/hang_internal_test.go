@@ -15,8 +15,8 @@ import (
 
 	"github.com/nats-io/nkeys"
 
+	"github.com/unibus/unibus/sut/base/durable"
 	"github.com/unibus/unibus/sut/membershipd/access"
-	"github.com/unibus/unibus/sut/membershipd/durable"
 	"github.com/unibus/unibus/sut/membershipd/internal/diskprobe"
 	"github.com/unibus/unibus/sut/membershipd/internal/servertest"
 )

@@ -8,9 +8,9 @@ import (
 
 	"github.com/nats-io/nkeys"
 
+	"github.com/unibus/unibus/sut/base/durable"
 	"github.com/unibus/unibus/sut/client"
 	"github.com/unibus/unibus/sut/membershipd/api"
-	"github.com/unibus/unibus/sut/membershipd/durable"
 	"github.com/unibus/unibus/sut/membershipd/internal/embedded"
 	"github.com/unibus/unibus/sut/membershipd/users"
 )

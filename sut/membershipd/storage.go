@@ -7,8 +7,8 @@ import (
 	"log/slog"
 	"time"
 
+	"github.com/unibus/unibus/sut/base/durable"
 	"github.com/unibus/unibus/sut/membershipd/clock"
-	"github.com/unibus/unibus/sut/membershipd/durable"
 	"github.com/unibus/unibus/sut/membershipd/health"
 	"github.com/unibus/unibus/sut/membershipd/internal/diskprobe"
 	"github.com/unibus/unibus/sut/membershipd/internal/leave"

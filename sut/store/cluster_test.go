@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/unibus/unibus/sut/loopback"
+	"github.com/unibus/unibus/sut/base/loopback"
 )
 
 // freePorts reserves ports of 127.0.0.1 for this test.

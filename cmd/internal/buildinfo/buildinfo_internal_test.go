@@ -9,7 +9,7 @@ import (
 	"testing"
 
 	"github.com/unibus/unibus"
-	"github.com/unibus/unibus/sut/spelling"
+	natsrelease "github.com/unibus/unibus/sut/base/release"
 )
 
 var next = strings.TrimSpace(release)
@@ -69,7 +69,7 @@ func TestScriptSpellsVersionsAlike(t *testing.T) {
 // The harness asks less of an old nats-server, and tells it by the version of the build alone.
 func TestReleaseIsNotTakenForAnOldServer(t *testing.T) {
 	for _, v := range []string{next, next + "-dev+0123456789ab"} {
-		if spelling.ReleaseBefore(v, "v2.15") {
+		if natsrelease.Before(v, "v2.15") {
 			t.Errorf("%s counts as an old nats-server", v)
 		}
 	}

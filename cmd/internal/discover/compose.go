@@ -10,7 +10,7 @@ import (
 	"github.com/compose-spec/compose-go/v2/types"
 
 	"github.com/unibus/unibus/scenarios/runner"
-	"github.com/unibus/unibus/sut/spelling"
+	"github.com/unibus/unibus/sut/base/spelling"
 )
 
 // This file lets 'chaos init' derive an experiment from the user's Compose files. It loads the files as a project,

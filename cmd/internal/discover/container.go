@@ -14,8 +14,8 @@ import (
 	"github.com/mattn/go-shellwords"
 	"golang.org/x/mod/semver"
 
+	"github.com/unibus/unibus/sut/base/spelling"
 	"github.com/unibus/unibus/sut/cluster/program"
-	"github.com/unibus/unibus/sut/spelling"
 )
 
 // This file works out how nats-server runs in a container (its release, flags, environment and configuration

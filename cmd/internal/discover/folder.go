@@ -15,7 +15,7 @@ import (
 
 	"github.com/compose-spec/compose-go/v2/cli"
 
-	"github.com/unibus/unibus/sut/spelling"
+	"github.com/unibus/unibus/sut/base/spelling"
 )
 
 // This file finds a project's NATS setup for 'chaos init'. It searches a folder and classifies the files: server

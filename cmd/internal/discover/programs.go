@@ -12,7 +12,7 @@ import (
 
 	"golang.org/x/mod/modfile"
 
-	"github.com/unibus/unibus/sut/spelling"
+	"github.com/unibus/unibus/sut/base/spelling"
 )
 
 // This file lets 'chaos init' find the user's application in the source tree when no Compose service is a client, as

@@ -9,7 +9,7 @@ import (
 
 	"github.com/compose-spec/compose-go/v2/types"
 
-	"github.com/unibus/unibus/sut/spelling"
+	"github.com/unibus/unibus/sut/base/spelling"
 )
 
 // This file is the part of 'chaos init' that handles unset variables and missing files: what a deployment needs but a

@@ -7,8 +7,8 @@ import (
 	"os"
 	"path/filepath"
 
-	"github.com/unibus/unibus/sut/membershipd/durable"
-	"github.com/unibus/unibus/sut/spelling"
+	"github.com/unibus/unibus/sut/base/durable"
+	"github.com/unibus/unibus/sut/base/spelling"
 )
 
 // readJSON decodes the file at path, and rejects it if its "format" field differs from format.

@@ -158,8 +158,8 @@ func TestForbiddenDependencies(t *testing.T) {
 
 // allowed reports whether every package of the folder may depend on dep, whatever the table says.
 func allowed(folder, dep string) bool {
-	return dep == contract || within(dep, []string{folder, "sut/store", "sut/internal/mark", "sut/spelling",
-		"sut/internal/release", "sut/knownbugs", "sut/internal/serverbugs"})
+	return dep == contract || within(dep, []string{folder, "sut/store", "sut/internal/mark", "sut/base/spelling",
+		"sut/base/release", "sut/knownbugs", "sut/internal/serverbugs"})
 }
 
 // scenarioLayers lists the layers of the folder scenarios, the lowest first. A package may import its own layer and
@@ -275,7 +275,6 @@ var daemonImports = []struct{ from, to, why string }{
 	{"internal/rendezvous", "streams", "valid names of nodes"},
 	{"internal/replay", "internal/absence", "what a start finds missing"},
 	{"internal/rules", "access", "the index that a change must fit"},
-	{"internal/seam", "durable", "a clean-up syncs the directory of the blocks"},
 	{"internal/seam", "internal/seqset", "the messages of a snapshot"},
 	{"internal/signon", "access", "users and their bindings"},
 	{"internal/signon", "control", "a login changes users through the control API"},
@@ -301,7 +300,7 @@ var daemonImports = []struct{ from, to, why string }{
 }
 
 // daemonLeaves may be imported by every package of the daemon. They import none.
-var daemonLeaves = []string{"durable", "internal/gate", "internal/leadership", "internal/lease", "internal/mutant",
+var daemonLeaves = []string{"internal/gate", "internal/leadership", "internal/lease", "internal/mutant",
 	"internal/stall", "internal/seam", "internal/seqset", "internal/sysreq", "internal/tick", "internal/workaround"}
 
 func TestDaemonImportsDownwards(t *testing.T) {

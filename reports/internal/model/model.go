@@ -8,7 +8,7 @@ import (
 
 	"github.com/unibus/unibus/reports/history"
 	"github.com/unibus/unibus/reports/internal/semantics"
-	"github.com/unibus/unibus/sut/spelling"
+	"github.com/unibus/unibus/sut/base/release"
 )
 
 // This file has the entry point, which runs the model's phases over a history, the recording of a test run,
@@ -157,8 +157,8 @@ func (m *model) reportUnchecked() {
 }
 
 // versionAtLeast reports whether the servers run the given release or a later one.
-func (m *model) versionAtLeast(release string) bool {
-	return !spelling.ReleaseBefore(m.Version, release)
+func (m *model) versionAtLeast(first string) bool {
+	return !release.Before(m.Version, first)
 }
 
 // forEachStream runs step on every incarnation.

@@ -16,7 +16,7 @@ import (
 	"github.com/unibus/unibus/scenarios/internal/app/tap"
 	"github.com/unibus/unibus/scenarios/internal/base/redact"
 	"github.com/unibus/unibus/scenarios/workload"
-	"github.com/unibus/unibus/sut/await"
+	"github.com/unibus/unibus/sut/base/await"
 )
 
 // This file defines Runner, and its life cycle as a workload: Setup, Run and Close.

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/unibus/unibus/reports/history"
-	"github.com/unibus/unibus/sut/await"
+	"github.com/unibus/unibus/sut/base/await"
 )
 
 // This file finds out which of a service's publishes are made on behalf of other services in its

@@ -12,8 +12,8 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/unibus/unibus/sut/base/proc"
 	"github.com/unibus/unibus/sut/cluster"
-	"github.com/unibus/unibus/sut/proc"
 )
 
 // This file runs instances, the replicas of the user's application under test, as child processes. Each instance gets

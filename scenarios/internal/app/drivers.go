@@ -13,8 +13,8 @@ import (
 	"syscall"
 
 	"github.com/unibus/unibus/scenarios/internal/app/drive"
-	"github.com/unibus/unibus/sut/await"
-	"github.com/unibus/unibus/sut/proc"
+	"github.com/unibus/unibus/sut/base/await"
+	"github.com/unibus/unibus/sut/base/proc"
 )
 
 // This file runs the drivers, which generate load for the applications, and executes the shell

@@ -10,7 +10,7 @@ import (
 	"github.com/unibus/unibus/scenarios/internal/app/tap"
 	"github.com/unibus/unibus/scenarios/internal/base/inventory"
 	"github.com/unibus/unibus/scenarios/workload"
-	"github.com/unibus/unibus/sut/await"
+	"github.com/unibus/unibus/sut/base/await"
 )
 
 // This file takes periodic inventories (see package inventory) of the streams that the application

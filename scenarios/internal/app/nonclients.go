@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/unibus/unibus/scenarios/internal/app/drive"
-	"github.com/unibus/unibus/sut/await"
+	"github.com/unibus/unibus/sut/base/await"
 )
 
 // Before the first fault, every instance (replica) of the user's applications must connect to NATS, or the run is

@@ -11,7 +11,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/unibus/unibus/sut/await"
+	"github.com/unibus/unibus/sut/base/await"
 )
 
 // This file makes a Compose project's published ports available to programs and commands on the

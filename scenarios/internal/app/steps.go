@@ -8,8 +8,8 @@ import (
 
 	"github.com/unibus/unibus/reports/history"
 	"github.com/unibus/unibus/scenarios/engine"
-	"github.com/unibus/unibus/sut/await"
-	"github.com/unibus/unibus/sut/spelling"
+	"github.com/unibus/unibus/sut/base/await"
+	"github.com/unibus/unibus/sut/base/spelling"
 )
 
 // This file defines the steps that a Runner adds to a scenario, and implements the recovery check.

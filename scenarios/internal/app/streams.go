@@ -13,7 +13,7 @@ import (
 	"github.com/unibus/unibus/reports/history"
 	"github.com/unibus/unibus/scenarios/internal/app/tap"
 	"github.com/unibus/unibus/scenarios/workload"
-	"github.com/unibus/unibus/sut/await"
+	"github.com/unibus/unibus/sut/base/await"
 )
 
 // This file reads the application's streams back at the end of a run, so that the checkers can

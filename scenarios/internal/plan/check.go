@@ -17,10 +17,10 @@ import (
 	"github.com/unibus/unibus/scenarios/internal/plan/load"
 	"github.com/unibus/unibus/scenarios/internal/plan/planner"
 	"github.com/unibus/unibus/scenarios/workload"
+	"github.com/unibus/unibus/sut/base/spelling"
 	"github.com/unibus/unibus/sut/cluster"
 	"github.com/unibus/unibus/sut/cluster/launch"
 	"github.com/unibus/unibus/sut/cluster/natsconf"
-	"github.com/unibus/unibus/sut/spelling"
 )
 
 // This file validates a plan before anything starts. An invalid plan would otherwise fail minutes into a run, possibly

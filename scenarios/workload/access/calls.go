@@ -14,7 +14,7 @@ import (
 	"github.com/unibus/unibus/reports/check/controlapi"
 	"github.com/unibus/unibus/reports/history"
 	"github.com/unibus/unibus/scenarios/workload"
-	"github.com/unibus/unibus/sut/await"
+	"github.com/unibus/unibus/sut/base/await"
 )
 
 const (

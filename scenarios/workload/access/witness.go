@@ -9,7 +9,7 @@ import (
 
 	"github.com/unibus/unibus/scenarios/workload"
 	"github.com/unibus/unibus/scenarios/workload/wire"
-	"github.com/unibus/unibus/sut/await"
+	"github.com/unibus/unibus/sut/base/await"
 	"github.com/unibus/unibus/sut/client"
 	"github.com/unibus/unibus/sut/cluster"
 )

@@ -19,8 +19,8 @@ import (
 
 	"github.com/unibus/unibus/scenarios/workload"
 	"github.com/unibus/unibus/scenarios/workload/wire"
+	"github.com/unibus/unibus/sut/base/proc"
 	"github.com/unibus/unibus/sut/cluster"
-	"github.com/unibus/unibus/sut/proc"
 	"golang.org/x/sync/errgroup"
 )
 

@@ -9,7 +9,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/unibus/unibus/sut/await"
+	"github.com/unibus/unibus/sut/base/await"
 )
 
 // maxInFlight is how many operations an open-loop client has in flight.

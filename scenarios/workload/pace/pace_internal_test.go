@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/unibus/unibus/sut/await"
+	"github.com/unibus/unibus/sut/base/await"
 )
 
 // Due times that pass while everything is busy are counted as skipped, and no more than the bound

@@ -9,9 +9,9 @@ import (
 
 	"golang.org/x/mod/semver"
 
+	"github.com/unibus/unibus/sut/base/release"
 	"github.com/unibus/unibus/sut/cluster"
 	"github.com/unibus/unibus/sut/cluster/natsconf"
-	"github.com/unibus/unibus/sut/internal/release"
 )
 
 // Settings of plain nats-server. The timeouts are short, so that it notices a fault within a scenario.

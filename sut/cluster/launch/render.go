@@ -8,10 +8,10 @@ import (
 	"path"
 	"strings"
 
+	"github.com/unibus/unibus/sut/base/release"
+	"github.com/unibus/unibus/sut/base/spelling"
 	"github.com/unibus/unibus/sut/cluster"
 	"github.com/unibus/unibus/sut/cluster/natsconf"
-	"github.com/unibus/unibus/sut/internal/release"
-	"github.com/unibus/unibus/sut/spelling"
 )
 
 // Addresses of one node: those that it binds, and those that others use.

@@ -14,10 +14,10 @@ import (
 
 	"github.com/nats-io/nkeys"
 
+	"github.com/unibus/unibus/sut/base/loopback"
 	"github.com/unibus/unibus/sut/cluster"
 	"github.com/unibus/unibus/sut/cluster/natsconf"
 	"github.com/unibus/unibus/sut/cluster/program"
-	"github.com/unibus/unibus/sut/loopback"
 )
 
 var errConfigRejected = errors.New("refuses the configuration")

@@ -11,8 +11,8 @@ import (
 
 	"golang.org/x/mod/semver"
 
+	"github.com/unibus/unibus/sut/base/release"
 	"github.com/unibus/unibus/sut/cluster"
-	"github.com/unibus/unibus/sut/internal/release"
 )
 
 // This file validates a configuration with nats-server's own code. The parsed settings are encoded again with one

@@ -10,8 +10,8 @@ import (
 
 	"github.com/nats-io/jwt/v2"
 
+	"github.com/unibus/unibus/sut/base/spelling"
 	"github.com/unibus/unibus/sut/cluster"
-	"github.com/unibus/unibus/sut/spelling"
 )
 
 const (

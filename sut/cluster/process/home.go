@@ -10,10 +10,10 @@ import (
 	"strings"
 	"syscall"
 
+	"github.com/unibus/unibus/sut/base/flock"
+	"github.com/unibus/unibus/sut/base/proc"
 	"github.com/unibus/unibus/sut/cluster"
 	"github.com/unibus/unibus/sut/cluster/powerfs/host"
-	"github.com/unibus/unibus/sut/flock"
-	"github.com/unibus/unibus/sut/proc"
 )
 
 const (

@@ -12,10 +12,10 @@ import (
 	"sync"
 	"time"
 
+	"github.com/unibus/unibus/sut/base/loopback"
 	"github.com/unibus/unibus/sut/cluster"
 	"github.com/unibus/unibus/sut/cluster/agent"
 	"github.com/unibus/unibus/sut/cluster/launch"
-	"github.com/unibus/unibus/sut/loopback"
 )
 
 // links carries routes, gateways and leaf links, so that they can be cut without privileges. Each node

@@ -16,11 +16,11 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/unibus/unibus/sut/base/proc"
 	"github.com/unibus/unibus/sut/cluster"
 	"github.com/unibus/unibus/sut/cluster/datadir"
 	"github.com/unibus/unibus/sut/cluster/launch"
 	"github.com/unibus/unibus/sut/cluster/powerfs/host"
-	"github.com/unibus/unibus/sut/proc"
 )
 
 const (

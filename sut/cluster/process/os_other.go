@@ -12,7 +12,7 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/unibus/unibus/sut/proc"
+	"github.com/unibus/unibus/sut/base/proc"
 )
 
 // attributes put the daemon into a process group of its own. It survives a killed harness until

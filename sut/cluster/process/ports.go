@@ -6,8 +6,8 @@ import (
 	"net"
 	"time"
 
+	"github.com/unibus/unibus/sut/base/loopback"
 	"github.com/unibus/unibus/sut/cluster"
-	"github.com/unibus/unibus/sut/loopback"
 )
 
 // ErrPortTaken means that another program uses a port of a node.

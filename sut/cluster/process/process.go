@@ -17,11 +17,11 @@ import (
 	"runtime"
 	"sync"
 
-	"github.com/unibus/unibus/sut/await"
+	"github.com/unibus/unibus/sut/base/await"
+	"github.com/unibus/unibus/sut/base/flock"
 	"github.com/unibus/unibus/sut/cluster"
 	"github.com/unibus/unibus/sut/cluster/launch"
 	"github.com/unibus/unibus/sut/cluster/powerfs/host"
-	"github.com/unibus/unibus/sut/flock"
 )
 
 // Name is the backend's name in reports and on the command line.

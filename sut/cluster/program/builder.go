@@ -15,7 +15,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/unibus/unibus/sut/flock"
+	"github.com/unibus/unibus/sut/base/flock"
 	"github.com/unibus/unibus/sut/internal/pins"
 )
 

@@ -10,8 +10,8 @@ import (
 	"github.com/tetratelabs/wazero/api"
 	"github.com/tetratelabs/wazero/experimental"
 
+	"github.com/unibus/unibus/sut/base/flock"
 	"github.com/unibus/unibus/sut/cluster/simulation/rewrite"
-	"github.com/unibus/unibus/sut/flock"
 )
 
 // This file runs a simulated program, a WebAssembly module, on any host. It is the fallback for the faster native

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/unibus/unibus/sut/spelling"
+	"github.com/unibus/unibus/sut/base/spelling"
 )
 
 // Limits of a configuration with all its includes and variables.

@@ -10,8 +10,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/unibus/unibus/sut/base/durable"
 	"github.com/unibus/unibus/sut/internal/atomicfile"
-	"github.com/unibus/unibus/sut/membershipd/durable"
 )
 
 const (

@@ -17,8 +17,8 @@ import (
 	"filippo.io/age"
 	"github.com/dustin/go-humanize/english"
 
+	"github.com/unibus/unibus/sut/base/durable"
 	"github.com/unibus/unibus/sut/membershipd/control"
-	"github.com/unibus/unibus/sut/membershipd/durable"
 )
 
 // Parts of a backup. Those of a stream have the names that "nats stream backup" gives them.

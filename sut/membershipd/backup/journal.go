@@ -10,7 +10,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/unibus/unibus/sut/membershipd/durable"
+	"github.com/unibus/unibus/sut/base/durable"
 )
 
 // This file lets a restore that was killed or has failed continue where it stopped.

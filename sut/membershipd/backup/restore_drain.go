@@ -7,7 +7,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/unibus/unibus/sut/await"
+	"github.com/unibus/unibus/sut/base/await"
 )
 
 // This file pauses draining while a restore replaces streams. A stream drains a work queue or

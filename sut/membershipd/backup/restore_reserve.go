@@ -4,7 +4,7 @@ import (
 	"context"
 	"sync"
 
-	"github.com/unibus/unibus/sut/await"
+	"github.com/unibus/unibus/sut/base/await"
 	"github.com/unibus/unibus/sut/membershipd/internal/fence"
 )
 

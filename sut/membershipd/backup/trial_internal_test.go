@@ -13,7 +13,7 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server/archive"
 
-	"github.com/unibus/unibus/sut/await"
+	"github.com/unibus/unibus/sut/base/await"
 )
 
 // message returns a message that was stored an hour ago.

@@ -8,8 +8,8 @@ import (
 	"sync"
 	"time"
 
-	"github.com/unibus/unibus/sut/await"
-	"github.com/unibus/unibus/sut/membershipd/durable"
+	"github.com/unibus/unibus/sut/base/await"
+	"github.com/unibus/unibus/sut/base/durable"
 )
 
 // unconfirmedFile is in the data directory.

@@ -7,7 +7,7 @@ import (
 	"strconv"
 	"time"
 
-	"github.com/unibus/unibus/sut/await"
+	"github.com/unibus/unibus/sut/base/await"
 )
 
 // This file works around a nats-server bug with the Nats-Expected-Last-Msg-Id header. Version 2.15.3 checks that

@@ -10,8 +10,8 @@ import (
 	"slices"
 	"time"
 
+	"github.com/unibus/unibus/sut/base/durable"
 	"github.com/unibus/unibus/sut/internal/mark"
-	"github.com/unibus/unibus/sut/membershipd/durable"
 	"github.com/unibus/unibus/sut/membershipd/health"
 	"github.com/unibus/unibus/sut/membershipd/internal/mutant"
 	"github.com/unibus/unibus/sut/store"

@@ -7,7 +7,7 @@ import (
 	"slices"
 	"sync"
 
-	"github.com/unibus/unibus/sut/membershipd/durable"
+	"github.com/unibus/unibus/sut/base/durable"
 )
 
 // inventoriesFile is the file in the data directory that holds the inventories, as a JSON object by node name.

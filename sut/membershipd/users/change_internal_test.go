@@ -16,8 +16,8 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nkeys"
 
-	"github.com/unibus/unibus/sut/await"
-	"github.com/unibus/unibus/sut/loopback"
+	"github.com/unibus/unibus/sut/base/await"
+	"github.com/unibus/unibus/sut/base/loopback"
 	"github.com/unibus/unibus/sut/membershipd/access"
 	"github.com/unibus/unibus/sut/membershipd/firewall"
 	"github.com/unibus/unibus/sut/membershipd/internal/servertest"

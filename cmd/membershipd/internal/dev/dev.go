@@ -14,7 +14,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/unibus/unibus/sut/loopback"
+	"github.com/unibus/unibus/sut/base/loopback"
 )
 
 const (

@@ -11,11 +11,11 @@ import (
 
 	"github.com/nats-io/nkeys"
 
+	"github.com/unibus/unibus/sut/base/durable"
+	"github.com/unibus/unibus/sut/base/flock"
 	"github.com/unibus/unibus/sut/client"
-	"github.com/unibus/unibus/sut/flock"
 	"github.com/unibus/unibus/sut/membershipd/access"
 	"github.com/unibus/unibus/sut/membershipd/api"
-	"github.com/unibus/unibus/sut/membershipd/durable"
 )
 
 // This file manages the directory in which "membershipd dev" keeps the data and the credentials of a local development

@@ -13,7 +13,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/unibus/unibus/sut/loopback"
+	"github.com/unibus/unibus/sut/base/loopback"
 	"github.com/unibus/unibus/sut/membershipd/health"
 )
 

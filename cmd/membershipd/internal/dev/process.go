@@ -10,8 +10,8 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/unibus/unibus/sut/base/durable"
 	"github.com/unibus/unibus/sut/membershipd"
-	"github.com/unibus/unibus/sut/membershipd/durable"
 )
 
 // stopGrace is how long the nodes may take to stop before they are killed. It matches TimeoutStopSec in the

@@ -16,7 +16,7 @@ import (
 	"github.com/compose-spec/compose-go/v2/types"
 	"go.yaml.in/yaml/v3"
 
-	"github.com/unibus/unibus/sut/spelling"
+	"github.com/unibus/unibus/sut/base/spelling"
 )
 
 // This file protects against project files that are huge or never end, such as a pipe or a device.

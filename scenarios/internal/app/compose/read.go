@@ -35,7 +35,7 @@ import (
 	"github.com/compose-spec/compose-go/v2/types"
 	"github.com/sirupsen/logrus"
 
-	"github.com/unibus/unibus/sut/spelling"
+	"github.com/unibus/unibus/sut/base/spelling"
 )
 
 // Source is a Compose project as its files describe it. The env_file and label_file of each service are already merged

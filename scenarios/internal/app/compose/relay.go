@@ -17,7 +17,7 @@ import (
 	"github.com/moby/moby/client"
 
 	"github.com/unibus/unibus/scenarios/internal/app"
-	"github.com/unibus/unibus/sut/await"
+	"github.com/unibus/unibus/sut/base/await"
 )
 
 // A relay is a container that carries TCP connections between the stack's networks and the harness, as yamux streams

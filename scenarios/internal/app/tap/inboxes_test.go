@@ -8,7 +8,7 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"github.com/unibus/unibus/reports/history"
-	"github.com/unibus/unibus/sut/await"
+	"github.com/unibus/unibus/sut/base/await"
 )
 
 // reconnecting returns a client that reconnects at once.

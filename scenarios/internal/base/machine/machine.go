@@ -16,7 +16,7 @@ import (
 	"strings"
 	"syscall"
 
-	"github.com/unibus/unibus/sut/proc"
+	"github.com/unibus/unibus/sut/base/proc"
 )
 
 // minFileLimit is the lowest limit on open files with which clusters run. It is the traditional default of Linux.

@@ -22,7 +22,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/unibus/unibus/sut/flock"
+	"github.com/unibus/unibus/sut/base/flock"
 )
 
 // ticketPrefix starts the name of a ticket file. The ticket's number follows, zero-padded so that names sort by

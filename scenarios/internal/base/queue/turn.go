@@ -8,7 +8,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/unibus/unibus/sut/await"
+	"github.com/unibus/unibus/sut/base/await"
 )
 
 // Most of a cluster's CPU time goes into short busy phases: creating or removing containers, starting daemons, and

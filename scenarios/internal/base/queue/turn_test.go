@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/unibus/unibus/scenarios/internal/base/queue"
-	"github.com/unibus/unibus/sut/await"
+	"github.com/unibus/unibus/sut/base/await"
 )
 
 // goesOn starts f. The returned function reports whether f returns within a second of virtual time.

@@ -17,7 +17,7 @@ import (
 	"time"
 
 	"github.com/unibus/unibus/reports/stats"
-	"github.com/unibus/unibus/sut/await"
+	"github.com/unibus/unibus/sut/base/await"
 	"github.com/unibus/unibus/sut/cluster"
 )
 

@@ -14,8 +14,8 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/unibus/unibus/sut/base/proc"
 	"github.com/unibus/unibus/sut/cluster/powerfs/host"
-	"github.com/unibus/unibus/sut/proc"
 )
 
 // This file runs 'go test -json' and parses its output, so that a scenario can run Go tests of this repository and

@@ -31,7 +31,7 @@ var syncTests = []testEntry{
 	{Entry{"sync-false-tombstone", "The removal of a false tombstone is synced."},
 		test{store, "TestDroppingAFalseTombstoneIsDurable"}},
 	{Entry{"sync-files", "A file is synced before it gets its name, and its directory afterwards."},
-		test{daemon + "/durable", "TestWritesAreDurable"}},
+		test{"sut/base/durable", "TestWritesAreDurable"}},
 	{Entry{"sync-grouping", "The position before a group commit is synced."},
 		test{internal + "groupcommit", "TestTheGroupingFileIsDurable"}},
 	{Entry{"sync-leave", "A node's removal from its cluster is synced."},

@@ -5,7 +5,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/unibus/unibus/sut/await"
+	"github.com/unibus/unibus/sut/base/await"
 )
 
 // A collision provokes races in the server: several actors (test clients) start random operations on the same object at

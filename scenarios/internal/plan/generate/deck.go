@@ -7,7 +7,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/unibus/unibus/sut/await"
+	"github.com/unibus/unibus/sut/base/await"
 )
 
 // This file decides which operation each actor (test client) runs next. The operations come from the areas, which are

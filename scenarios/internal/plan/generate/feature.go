@@ -8,7 +8,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/unibus/unibus/sut/spelling"
+	"github.com/unibus/unibus/sut/base/release"
 )
 
 // Feature is an option or a kind of operation that a run may use.
@@ -32,7 +32,7 @@ func Features() (all []Feature) {
 // SupportedBy reports whether the given nats-server version supports the feature. A version that is not a release
 // number counts as the newest release.
 func (f Feature) SupportedBy(version string) bool {
-	return !spelling.ReleaseBefore(version, f.Since)
+	return !release.Before(version, f.Since)
 }
 
 // Check returns an error if a named feature, or a feature that it needs, is unknown or is not supported by the given

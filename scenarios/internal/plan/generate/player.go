@@ -16,7 +16,7 @@ import (
 	"github.com/unibus/unibus/faults"
 	"github.com/unibus/unibus/scenarios/internal/plan/script"
 	"github.com/unibus/unibus/scenarios/workload"
-	"github.com/unibus/unibus/sut/await"
+	"github.com/unibus/unibus/sut/base/await"
 )
 
 // This file sends the requests of a script, which is an explicit list of requests, waits and faults. Package plan runs

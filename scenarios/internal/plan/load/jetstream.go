@@ -8,8 +8,8 @@ import (
 	"github.com/unibus/unibus/reports/check"
 	"github.com/unibus/unibus/scenarios/engine"
 	"github.com/unibus/unibus/scenarios/internal/plan/generate"
+	"github.com/unibus/unibus/sut/base/spelling"
 	"github.com/unibus/unibus/sut/cluster/launch"
-	"github.com/unibus/unibus/sut/spelling"
 )
 
 // This file defines the workload that sends random requests with package generate. Its one claim is decided by a model

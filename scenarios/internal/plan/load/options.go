@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/unibus/unibus/faults"
-	"github.com/unibus/unibus/sut/spelling"
+	"github.com/unibus/unibus/sut/base/spelling"
 )
 
 // This file decodes and validates a workload's options. They are a struct whose tags give each option's key,

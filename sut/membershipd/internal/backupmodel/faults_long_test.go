@@ -9,7 +9,7 @@ import (
 	"os/exec"
 	"time"
 
-	"github.com/unibus/unibus/sut/await"
+	"github.com/unibus/unibus/sut/base/await"
 	"github.com/unibus/unibus/sut/internal/child"
 	"github.com/unibus/unibus/sut/membershipd/internal/servertest"
 )

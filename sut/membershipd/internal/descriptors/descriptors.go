@@ -7,7 +7,7 @@
 // 767 are taken, and incoming routes once 0 to 831 are.
 package descriptors
 
-import "github.com/unibus/unibus/sut/proc"
+import "github.com/unibus/unibus/sut/base/proc"
 
 // A Use is a kind of descriptor usage. Its value is its threshold, in sixteenths of the open file limit.
 type Use int

@@ -11,7 +11,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/unibus/unibus/sut/proc"
+	"github.com/unibus/unibus/sut/base/proc"
 )
 
 // This file enforces the file descriptor budget on Unix. The kernel always assigns the lowest free descriptor number,

@@ -6,7 +6,7 @@ import (
 	"os"
 	"time"
 
-	"github.com/unibus/unibus/sut/await"
+	"github.com/unibus/unibus/sut/base/await"
 )
 
 // Start starts the server in the background. The returned channel is closed when the server has recovered its store.

@@ -4,8 +4,8 @@ import (
 	"errors"
 	"os"
 
+	"github.com/unibus/unibus/sut/base/durable"
 	"github.com/unibus/unibus/sut/internal/mark"
-	"github.com/unibus/unibus/sut/membershipd/durable"
 )
 
 // This file maintains a stream's grouping file. Group commit lets a group of writes share one sync of the stream's last

@@ -22,9 +22,9 @@ import (
 	"github.com/nats-io/nuid"
 	"golang.org/x/sys/unix"
 
-	"github.com/unibus/unibus/sut/await"
+	"github.com/unibus/unibus/sut/base/await"
+	"github.com/unibus/unibus/sut/base/loopback"
 	"github.com/unibus/unibus/sut/internal/child"
-	"github.com/unibus/unibus/sut/loopback"
 	"github.com/unibus/unibus/sut/membershipd"
 	"github.com/unibus/unibus/sut/membershipd/internal/servertest"
 )

@@ -12,8 +12,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/unibus/unibus/sut/await"
-	"github.com/unibus/unibus/sut/loopback"
+	"github.com/unibus/unibus/sut/base/await"
+	"github.com/unibus/unibus/sut/base/loopback"
 	"github.com/unibus/unibus/sut/membershipd/certs"
 	"github.com/unibus/unibus/sut/membershipd/internal/servertest"
 	"github.com/unibus/unibus/sut/membershipd/streams"

@@ -13,7 +13,7 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 
-	"github.com/unibus/unibus/sut/membershipd/durable"
+	"github.com/unibus/unibus/sut/base/durable"
 )
 
 // A file store keeps a stream's messages in numbered files called blocks. Each covers a range of sequences, and a block

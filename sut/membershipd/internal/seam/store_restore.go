@@ -12,8 +12,8 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 	"golang.org/x/sync/errgroup"
 
-	"github.com/unibus/unibus/sut/await"
-	"github.com/unibus/unibus/sut/membershipd/durable"
+	"github.com/unibus/unibus/sut/base/await"
+	"github.com/unibus/unibus/sut/base/durable"
 )
 
 // This file lets a node store a backup without syncing each message, and sync the stream's files together afterwards.

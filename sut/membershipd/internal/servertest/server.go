@@ -13,7 +13,7 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 
-	"github.com/unibus/unibus/sut/loopback"
+	"github.com/unibus/unibus/sut/base/loopback"
 )
 
 // Standalone returns options for a single JetStream server that accepts only in-process connections.

@@ -24,8 +24,8 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 
+	"github.com/unibus/unibus/sut/base/spelling"
 	"github.com/unibus/unibus/sut/membershipd/internal/seam"
-	"github.com/unibus/unibus/sut/spelling"
 )
 
 // nats-server's option parser and its validation are private, so they are called through package seam.

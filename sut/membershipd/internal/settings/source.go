@@ -8,8 +8,8 @@ import (
 
 	"github.com/nats-io/nats-server/v2/conf"
 
+	"github.com/unibus/unibus/sut/base/spelling"
 	"github.com/unibus/unibus/sut/internal/include"
-	"github.com/unibus/unibus/sut/spelling"
 )
 
 // This file turns a configuration file and its includes into one text, and parses that with nats-server's parser. It

@@ -14,7 +14,7 @@ import (
 
 	"github.com/nats-io/nuid"
 
-	"github.com/unibus/unibus/sut/membershipd/durable"
+	"github.com/unibus/unibus/sut/base/durable"
 	"github.com/unibus/unibus/sut/membershipd/internal/seam"
 	"github.com/unibus/unibus/sut/membershipd/internal/space"
 	"github.com/unibus/unibus/sut/membershipd/internal/tick"

@@ -9,7 +9,7 @@ import (
 	"context"
 	"time"
 
-	"github.com/unibus/unibus/sut/await"
+	"github.com/unibus/unibus/sut/base/await"
 )
 
 const pollInterval = 100 * time.Millisecond

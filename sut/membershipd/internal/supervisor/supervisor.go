@@ -12,7 +12,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/unibus/unibus/sut/await"
+	"github.com/unibus/unibus/sut/base/await"
 )
 
 // stopTimeout is how long Group.StopWithTimeout waits for the group's tasks.

@@ -10,7 +10,7 @@ import (
 	"context"
 	"time"
 
-	"github.com/unibus/unibus/sut/await"
+	"github.com/unibus/unibus/sut/base/await"
 )
 
 // Next returns the time until the next tick.

@@ -3,7 +3,7 @@ package workaround
 import (
 	"github.com/nats-io/nats-server/v2/server"
 
-	"github.com/unibus/unibus/sut/internal/release"
+	"github.com/unibus/unibus/sut/base/release"
 )
 
 // AllFixesVersion is the first nats-server version that has all the fixes listed in unguarded.

@@ -15,7 +15,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/unibus/unibus/reports/history"
-	"github.com/unibus/unibus/sut/await"
+	"github.com/unibus/unibus/sut/base/await"
 )
 
 // This file has the clients that load a stream until its node crashes: publishers, readers, a worker that acknowledges

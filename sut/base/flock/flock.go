@@ -9,7 +9,7 @@ import (
 	"os"
 	"time"
 
-	"github.com/unibus/unibus/sut/await"
+	"github.com/unibus/unibus/sut/base/await"
 )
 
 const poll = 100 * time.Millisecond

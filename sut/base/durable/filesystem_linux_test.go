@@ -3,7 +3,7 @@ package durable_test
 import (
 	"testing"
 
-	"github.com/unibus/unibus/sut/membershipd/durable"
+	"github.com/unibus/unibus/sut/base/durable"
 )
 
 func TestUnknownFileSystemsAreNotTrusted(t *testing.T) {

@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/unibus/unibus/sut/flock"
+	"github.com/unibus/unibus/sut/base/flock"
 )
 
 func TestAbandoned(t *testing.T) {

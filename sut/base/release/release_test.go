@@ -3,7 +3,7 @@ package release_test
 import (
 	"testing"
 
-	"github.com/unibus/unibus/sut/internal/release"
+	"github.com/unibus/unibus/sut/base/release"
 )
 
 func TestOrder(t *testing.T) {

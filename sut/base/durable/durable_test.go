@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/unibus/unibus/sut/membershipd/durable"
+	"github.com/unibus/unibus/sut/base/durable"
 )
 
 func TestRewrite(t *testing.T) {

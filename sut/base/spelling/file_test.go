@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/unibus/unibus/sut/spelling"
+	"github.com/unibus/unibus/sut/base/spelling"
 )
 
 func TestReadGivesTheSameTextHoweverItWasSaved(t *testing.T) {

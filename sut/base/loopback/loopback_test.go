@@ -5,7 +5,7 @@ import (
 	"runtime"
 	"testing"
 
-	"github.com/unibus/unibus/sut/loopback"
+	"github.com/unibus/unibus/sut/base/loopback"
 )
 
 // A reserved port can be bound again and again by the one who knows it, and nobody gets it by

@@ -5,8 +5,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/unibus/unibus/sut/base/durable"
 	"github.com/unibus/unibus/sut/internal/synctrace"
-	"github.com/unibus/unibus/sut/membershipd/durable"
 )
 
 func TestWritesAreDurable(t *testing.T) {

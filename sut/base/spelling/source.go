@@ -8,5 +8,5 @@ import "embed"
 // The files are listed by name because a pattern would also match tests. The daemon imports this package, and
 // its binary must not change when a test does.
 //
-//go:embed duration.go file.go release.go size.go source.go spelling.go time.go variables.go
+//go:embed duration.go file.go size.go source.go spelling.go time.go variables.go
 var Source embed.FS

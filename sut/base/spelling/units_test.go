@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/unibus/unibus/sut/spelling"
+	"github.com/unibus/unibus/sut/base/spelling"
 )
 
 func holdParser[T comparable](t *testing.T, parse func(string) (T, error), good map[string]T, bad, large []string) {
