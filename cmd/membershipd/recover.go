@@ -4,7 +4,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"slices"
 	"strings"
 	"text/tabwriter"
 	"time"
@@ -13,7 +12,6 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/unibus/unibus/sut/membershipd"
-	"github.com/unibus/unibus/sut/membershipd/streams"
 )
 
 func newRecover(getenv func(string) string) *cobra.Command {
@@ -99,9 +97,9 @@ func printRecovery(out io.Writer, r *membershipd.Recovery) error {
 	access := membershipd.RecoveredStream{Name: "(users, roles, rooms)"}
 	for _, s := range r.Streams {
 		switch {
-		case s.Account == streams.AccountBus:
+		case s.Account == membershipd.AccountBus:
 			rows = append(rows, recoveredRow(s))
-		case slices.Contains(streams.AuditedBuckets, strings.TrimPrefix(s.Name, "KV_")):
+		case membershipd.IsAuditedBucket(strings.TrimPrefix(s.Name, "KV_")):
 			access.Lost = access.Lost || s.Lost
 			access.Messages += s.Messages
 			if s.LastTime.After(access.LastTime) {

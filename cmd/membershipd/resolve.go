@@ -8,8 +8,8 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/unibus/unibus/sut/membershipd"
 	"github.com/unibus/unibus/sut/membershipd/control"
-	"github.com/unibus/unibus/sut/membershipd/streams"
 )
 
 // newResolve returns the command 'membershipd resolve', with which an operator settles a conflict between a stream's
@@ -32,7 +32,7 @@ to diverged/. "membershipd status" shows when they have resynced.`,
 			}
 			req.Stream = args[0]
 			if !strings.Contains(req.Stream, "/") { // the request needs ACCOUNT/STREAM; default to the users' account
-				req.Stream = streams.AccountBus + "/" + req.Stream
+				req.Stream = membershipd.AccountBus + "/" + req.Stream
 			}
 			return t.call(c, getenv, func(ctx context.Context, client *control.Client) error {
 				if err := client.Resolve(ctx, req); err != nil {

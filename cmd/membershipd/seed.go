@@ -5,7 +5,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/unibus/unibus/sut/membershipd/api"
+	"github.com/unibus/unibus/sut/membershipd"
 	"github.com/unibus/unibus/sut/membershipd/control"
 )
 
@@ -23,7 +23,7 @@ func (t *target) addToSeed(c *cobra.Command, path string, req control.UserAddReq
 		return fmt.Errorf("--seed-file is required with --store %s: pass the same file to \"membershipd serve "+
 			"--seed-file\" on every node", storeSeed)
 	}
-	changed, err := api.AddToSeedFile(path, req.Name, req.Key, req.Role)
+	changed, err := membershipd.AddToSeedFile(path, req.Name, req.Key, req.Role)
 	if err != nil {
 		return failed(err)
 	}

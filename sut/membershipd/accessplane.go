@@ -6,14 +6,14 @@ import (
 	"log/slog"
 	"sync/atomic"
 
-	"github.com/unibus/unibus/sut/membershipd/api"
 	"github.com/unibus/unibus/sut/membershipd/control"
 	"github.com/unibus/unibus/sut/membershipd/health"
+	"github.com/unibus/unibus/sut/membershipd/internal/api"
 	"github.com/unibus/unibus/sut/membershipd/internal/signon"
+	"github.com/unibus/unibus/sut/membershipd/internal/streams"
 	"github.com/unibus/unibus/sut/membershipd/internal/supervisor"
+	"github.com/unibus/unibus/sut/membershipd/internal/users"
 	"github.com/unibus/unibus/sut/membershipd/sso"
-	"github.com/unibus/unibus/sut/membershipd/streams"
-	"github.com/unibus/unibus/sut/membershipd/users"
 )
 
 // This file wires up authentication for a node. Users, roles and rooms (named sets of subjects with members) are

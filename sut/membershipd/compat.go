@@ -4,12 +4,7 @@ import (
 	"fmt"
 	"log/slog"
 
-	"github.com/unibus/unibus/sut/membershipd/api"
-	"github.com/unibus/unibus/sut/membershipd/certs"
-	"github.com/unibus/unibus/sut/membershipd/clock"
-	"github.com/unibus/unibus/sut/membershipd/control"
 	"github.com/unibus/unibus/sut/membershipd/repair"
-	"github.com/unibus/unibus/sut/membershipd/streams"
 )
 
 // This file keeps names from earlier releases working.
@@ -52,90 +47,3 @@ func (c Config) warnIfOnDamageSet(log *slog.Logger) {
 			"on_damage", c.OnDamage, "on_corruption", c.OnCorruption)
 	}
 }
-
-// AddToSeedFile has moved.
-//
-// Deprecated: use [api.AddToSeedFile].
-func AddToSeedFile(path, name, nkey, role string) (bool, error) {
-	return api.AddToSeedFile(path, name, nkey, role)
-}
-
-// ErrSeed has moved.
-//
-// Deprecated: use [api.ErrSeed].
-var ErrSeed = api.ErrSeed
-
-// SeedFile has moved.
-//
-// Deprecated: use [api.SeedFile].
-type SeedFile = api.SeedFile
-
-// AuditRecord has moved.
-//
-// Deprecated: use [control.AuditRecord].
-type AuditRecord = control.AuditRecord
-
-// AuditStream has moved.
-//
-// Deprecated: use [streams.AuditStream].
-const AuditStream = streams.AuditStream
-
-// BucketMembers has moved.
-//
-// Deprecated: use [streams.BucketMembers].
-const BucketMembers = streams.BucketMembers
-
-// BucketNodes has moved.
-//
-// Deprecated: use [streams.BucketNodes].
-const BucketNodes = streams.BucketNodes
-
-// BucketRoles has moved.
-//
-// Deprecated: use [streams.BucketRoles].
-const BucketRoles = streams.BucketRoles
-
-// BucketRooms has moved.
-//
-// Deprecated: use [streams.BucketRooms].
-const BucketRooms = streams.BucketRooms
-
-// BucketSettings has moved.
-//
-// Deprecated: use [streams.BucketSettings].
-const BucketSettings = streams.BucketSettings
-
-// BucketUsers has moved.
-//
-// Deprecated: use [streams.BucketUsers].
-const BucketUsers = streams.BucketUsers
-
-// ErrClockWrong was renamed.
-//
-// Deprecated: use [clock.ErrWrong].
-var ErrClockWrong = clock.ErrWrong
-
-// OnClockIgnore was renamed.
-//
-// Deprecated: use [clock.Ignore].
-const OnClockIgnore = clock.Ignore
-
-// OnClockStayOut was renamed.
-//
-// Deprecated: use [clock.StayOut].
-const OnClockStayOut = clock.StayOut
-
-// ErrTLS was renamed.
-//
-// Deprecated: use [certs.ErrUnusable].
-var ErrTLS = certs.ErrUnusable
-
-// TLSNone was renamed.
-//
-// Deprecated: use [certs.ClientAuthNone].
-const TLSNone = certs.ClientAuthNone
-
-// TLSVerify was renamed.
-//
-// Deprecated: use [certs.ClientAuthVerify].
-const TLSVerify = certs.ClientAuthVerify

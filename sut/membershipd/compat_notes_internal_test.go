@@ -9,7 +9,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/unibus/unibus/sut/membershipd/api"
+	"github.com/unibus/unibus/sut/membershipd/internal/api"
 	"github.com/unibus/unibus/sut/membershipd/internal/calls"
 	"github.com/unibus/unibus/sut/membershipd/internal/leave"
 	"github.com/unibus/unibus/sut/membershipd/repair"

@@ -9,8 +9,8 @@ import (
 	"time"
 
 	"github.com/unibus/unibus/sut/base/spelling"
-	"github.com/unibus/unibus/sut/membershipd/certs"
-	"github.com/unibus/unibus/sut/membershipd/clock"
+	"github.com/unibus/unibus/sut/membershipd/internal/certs"
+	"github.com/unibus/unibus/sut/membershipd/internal/clock"
 	"github.com/unibus/unibus/sut/membershipd/internal/failover"
 	"github.com/unibus/unibus/sut/membershipd/internal/settings"
 	"github.com/unibus/unibus/sut/membershipd/repair"

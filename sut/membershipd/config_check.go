@@ -6,13 +6,13 @@ import (
 	"strings"
 	"time"
 
-	"github.com/unibus/unibus/sut/membershipd/api"
-	"github.com/unibus/unibus/sut/membershipd/certs"
-	"github.com/unibus/unibus/sut/membershipd/clock"
+	"github.com/unibus/unibus/sut/membershipd/internal/api"
+	"github.com/unibus/unibus/sut/membershipd/internal/certs"
+	"github.com/unibus/unibus/sut/membershipd/internal/clock"
 	"github.com/unibus/unibus/sut/membershipd/internal/failover"
 	"github.com/unibus/unibus/sut/membershipd/internal/signon"
+	"github.com/unibus/unibus/sut/membershipd/internal/streams"
 	"github.com/unibus/unibus/sut/membershipd/repair"
-	"github.com/unibus/unibus/sut/membershipd/streams"
 )
 
 // Check validates the configuration without accessing the disk. It returns the first error, which wraps [ErrConfig].

@@ -13,7 +13,7 @@ import (
 
 	"github.com/unibus/unibus/sut/membershipd/health"
 	"github.com/unibus/unibus/sut/membershipd/internal/servertest"
-	"github.com/unibus/unibus/sut/membershipd/streams"
+	"github.com/unibus/unibus/sut/membershipd/internal/streams"
 )
 
 // TestHealthCoversUsersStreams fills a memory limit, and rebuilds a node that has a replica of one

@@ -10,7 +10,7 @@ import (
 
 	"github.com/unibus/unibus/sut/base/durable"
 	"github.com/unibus/unibus/sut/base/flock"
-	"github.com/unibus/unibus/sut/membershipd/streams"
+	"github.com/unibus/unibus/sut/membershipd/internal/streams"
 )
 
 // Entries of the data directory.

@@ -3,7 +3,7 @@ package membershipd
 import (
 	"github.com/unibus/unibus/sut/membershipd/health"
 	"github.com/unibus/unibus/sut/membershipd/internal/mutant"
-	"github.com/unibus/unibus/sut/membershipd/streams"
+	"github.com/unibus/unibus/sut/membershipd/internal/streams"
 )
 
 // A node's health is computed in two steps. This file collects the observations into a health.Facts, and health.Judge

@@ -9,7 +9,7 @@ import (
 	"strings"
 
 	"github.com/unibus/unibus/sut/membershipd/internal/diskprobe"
-	"github.com/unibus/unibus/sut/membershipd/streams"
+	"github.com/unibus/unibus/sut/membershipd/internal/streams"
 )
 
 // foreignShown limits the streams that an error names.

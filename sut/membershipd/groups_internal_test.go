@@ -9,8 +9,8 @@ import (
 	"github.com/unibus/unibus/sut/membershipd/access"
 	"github.com/unibus/unibus/sut/membershipd/control"
 	"github.com/unibus/unibus/sut/membershipd/internal/signon"
+	"github.com/unibus/unibus/sut/membershipd/internal/users"
 	"github.com/unibus/unibus/sut/membershipd/sso"
-	"github.com/unibus/unibus/sut/membershipd/users"
 )
 
 // testGroups logs people in whose users follow their groups at the issuer.

@@ -14,8 +14,8 @@ import (
 
 	"github.com/unibus/unibus/sut/membershipd/health"
 	"github.com/unibus/unibus/sut/membershipd/internal/descriptors"
+	"github.com/unibus/unibus/sut/membershipd/internal/monitor"
 	"github.com/unibus/unibus/sut/membershipd/internal/mutant"
-	"github.com/unibus/unibus/sut/membershipd/monitor"
 )
 
 const (

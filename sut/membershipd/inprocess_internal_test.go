@@ -22,11 +22,11 @@ import (
 
 	"github.com/unibus/unibus/sut/base/loopback"
 	"github.com/unibus/unibus/sut/client"
-	"github.com/unibus/unibus/sut/membershipd/clock"
 	"github.com/unibus/unibus/sut/membershipd/control"
 	"github.com/unibus/unibus/sut/membershipd/health"
+	"github.com/unibus/unibus/sut/membershipd/internal/clock"
 	"github.com/unibus/unibus/sut/membershipd/internal/servertest"
-	"github.com/unibus/unibus/sut/membershipd/streams"
+	"github.com/unibus/unibus/sut/membershipd/internal/streams"
 )
 
 const settlePoll = 20 * time.Millisecond

@@ -21,7 +21,7 @@ import (
 	"github.com/unibus/unibus/sut/membershipd/control"
 	"github.com/unibus/unibus/sut/membershipd/internal/seqset"
 	"github.com/unibus/unibus/sut/membershipd/internal/servertest"
-	"github.com/unibus/unibus/sut/membershipd/streams"
+	"github.com/unibus/unibus/sut/membershipd/internal/streams"
 )
 
 var lastCopySeed = flag.Uint64("last-copy-seed", 1, "of TestNoLastCopyGoes")

@@ -9,9 +9,9 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 
 	"github.com/unibus/unibus/sut/membershipd/internal/embedded"
+	"github.com/unibus/unibus/sut/membershipd/internal/monitor"
+	"github.com/unibus/unibus/sut/membershipd/internal/streams"
 	"github.com/unibus/unibus/sut/membershipd/internal/supervisor"
-	"github.com/unibus/unibus/sut/membershipd/monitor"
-	"github.com/unibus/unibus/sut/membershipd/streams"
 )
 
 // monitors observe the running server and the other nodes. They supply the data for this node's health and status.

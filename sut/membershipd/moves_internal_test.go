@@ -9,7 +9,7 @@ import (
 	"testing"
 
 	"github.com/unibus/unibus/sut/membershipd/internal/seam"
-	"github.com/unibus/unibus/sut/membershipd/streams"
+	"github.com/unibus/unibus/sut/membershipd/internal/streams"
 )
 
 func TestANodeSaysWhyItMovesLeaders(t *testing.T) {

@@ -6,11 +6,11 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/unibus/unibus/sut/membershipd/certs"
+	"github.com/unibus/unibus/sut/membershipd/internal/certs"
 	"github.com/unibus/unibus/sut/membershipd/internal/embedded"
 	"github.com/unibus/unibus/sut/membershipd/internal/metrics"
+	"github.com/unibus/unibus/sut/membershipd/internal/monitor"
 	"github.com/unibus/unibus/sut/membershipd/internal/supervisor"
-	"github.com/unibus/unibus/sut/membershipd/monitor"
 )
 
 // A node is one run of the daemon, from start to stop. It only wires the parts together. No part refers back to the

@@ -3,8 +3,8 @@ package membershipd
 import (
 	"sync/atomic"
 
-	"github.com/unibus/unibus/sut/membershipd/monitor"
-	"github.com/unibus/unibus/sut/membershipd/streams"
+	"github.com/unibus/unibus/sut/membershipd/internal/monitor"
+	"github.com/unibus/unibus/sut/membershipd/internal/streams"
 )
 
 // nodeHealth gives the parts of a node access to its latest health evaluation.

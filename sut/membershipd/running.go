@@ -4,13 +4,13 @@ import (
 	"strconv"
 	"time"
 
-	"github.com/unibus/unibus/sut/membershipd/api"
 	"github.com/unibus/unibus/sut/membershipd/health"
+	"github.com/unibus/unibus/sut/membershipd/internal/api"
 	"github.com/unibus/unibus/sut/membershipd/internal/compare"
 	"github.com/unibus/unibus/sut/membershipd/internal/embedded"
 	"github.com/unibus/unibus/sut/membershipd/internal/leave"
 	"github.com/unibus/unibus/sut/membershipd/internal/space"
-	"github.com/unibus/unibus/sut/membershipd/streams"
+	"github.com/unibus/unibus/sut/membershipd/internal/streams"
 )
 
 // runningParts holds the components that exist only while the embedded server runs. Its fields do not change after it

@@ -7,8 +7,8 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"github.com/unibus/unibus/sut/membershipd/access"
-	"github.com/unibus/unibus/sut/membershipd/firewall"
-	"github.com/unibus/unibus/sut/membershipd/streams"
+	"github.com/unibus/unibus/sut/membershipd/internal/firewall"
+	"github.com/unibus/unibus/sut/membershipd/internal/streams"
 )
 
 func TestScheduleRepeatsOnlyWhileItsOwnerMayPublish(t *testing.T) {

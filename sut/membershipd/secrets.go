@@ -10,9 +10,9 @@ import (
 
 	"github.com/unibus/unibus/sut/base/durable"
 	"github.com/unibus/unibus/sut/client"
-	"github.com/unibus/unibus/sut/membershipd/api"
+	"github.com/unibus/unibus/sut/membershipd/internal/api"
 	"github.com/unibus/unibus/sut/membershipd/internal/embedded"
-	"github.com/unibus/unibus/sut/membershipd/users"
+	"github.com/unibus/unibus/sut/membershipd/internal/users"
 )
 
 // secrets holds the credentials that a node reads from files before its server starts.

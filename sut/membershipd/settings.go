@@ -12,9 +12,9 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 
 	"github.com/unibus/unibus/sut/base/spelling"
-	"github.com/unibus/unibus/sut/membershipd/certs"
+	"github.com/unibus/unibus/sut/membershipd/internal/certs"
 	"github.com/unibus/unibus/sut/membershipd/internal/settings"
-	"github.com/unibus/unibus/sut/membershipd/streams"
+	"github.com/unibus/unibus/sut/membershipd/internal/streams"
 )
 
 // This file merges a configuration file in nats-server's syntax into a Config. Many settings have an equivalent flag.

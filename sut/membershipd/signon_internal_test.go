@@ -22,8 +22,8 @@ import (
 	"github.com/unibus/unibus/sut/membershipd/access"
 	"github.com/unibus/unibus/sut/membershipd/control"
 	"github.com/unibus/unibus/sut/membershipd/internal/servertest"
+	"github.com/unibus/unibus/sut/membershipd/internal/streams"
 	"github.com/unibus/unibus/sut/membershipd/sso"
-	"github.com/unibus/unibus/sut/membershipd/streams"
 )
 
 // signOnCluster is a cluster with an issuer on loopback.

@@ -12,8 +12,8 @@ import (
 
 	"github.com/unibus/unibus/sut/client"
 	"github.com/unibus/unibus/sut/membershipd/access"
-	"github.com/unibus/unibus/sut/membershipd/certs"
-	"github.com/unibus/unibus/sut/membershipd/streams"
+	"github.com/unibus/unibus/sut/membershipd/internal/certs"
+	"github.com/unibus/unibus/sut/membershipd/internal/streams"
 )
 
 // Sites connects a cluster with a second one at another site, which mirrors its streams. The second

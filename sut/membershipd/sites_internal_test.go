@@ -20,12 +20,12 @@ import (
 	"github.com/unibus/unibus/sut/base/await"
 	"github.com/unibus/unibus/sut/base/loopback"
 	"github.com/unibus/unibus/sut/membershipd/access"
-	"github.com/unibus/unibus/sut/membershipd/certs"
-	"github.com/unibus/unibus/sut/membershipd/firewall"
+	"github.com/unibus/unibus/sut/membershipd/internal/certs"
 	"github.com/unibus/unibus/sut/membershipd/internal/embedded"
+	"github.com/unibus/unibus/sut/membershipd/internal/firewall"
 	"github.com/unibus/unibus/sut/membershipd/internal/servertest"
+	"github.com/unibus/unibus/sut/membershipd/internal/users"
 	"github.com/unibus/unibus/sut/membershipd/mirror"
-	"github.com/unibus/unibus/sut/membershipd/users"
 	"github.com/unibus/unibus/sut/pki"
 )
 

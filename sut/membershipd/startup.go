@@ -8,15 +8,15 @@ import (
 
 	"github.com/nats-io/nats.go"
 
-	"github.com/unibus/unibus/sut/membershipd/api"
-	"github.com/unibus/unibus/sut/membershipd/certs"
+	"github.com/unibus/unibus/sut/membershipd/internal/api"
+	"github.com/unibus/unibus/sut/membershipd/internal/certs"
 	"github.com/unibus/unibus/sut/membershipd/internal/embedded"
 	"github.com/unibus/unibus/sut/membershipd/internal/leadership"
 	"github.com/unibus/unibus/sut/membershipd/internal/leave"
 	"github.com/unibus/unibus/sut/membershipd/internal/mutant"
 	"github.com/unibus/unibus/sut/membershipd/internal/seam"
+	"github.com/unibus/unibus/sut/membershipd/internal/streams"
 	"github.com/unibus/unibus/sut/membershipd/internal/supervisor"
-	"github.com/unibus/unibus/sut/membershipd/streams"
 )
 
 // This file starts a node as a fixed list of steps; shutdown.go undoes them. Background tasks run under the node's

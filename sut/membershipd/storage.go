@@ -8,16 +8,16 @@ import (
 	"time"
 
 	"github.com/unibus/unibus/sut/base/durable"
-	"github.com/unibus/unibus/sut/membershipd/clock"
 	"github.com/unibus/unibus/sut/membershipd/health"
+	"github.com/unibus/unibus/sut/membershipd/internal/clock"
 	"github.com/unibus/unibus/sut/membershipd/internal/diskprobe"
 	"github.com/unibus/unibus/sut/membershipd/internal/leave"
 	"github.com/unibus/unibus/sut/membershipd/internal/metrics"
 	"github.com/unibus/unibus/sut/membershipd/internal/mutant"
 	"github.com/unibus/unibus/sut/membershipd/internal/space"
+	"github.com/unibus/unibus/sut/membershipd/internal/streams"
 	"github.com/unibus/unibus/sut/membershipd/internal/supervisor"
 	"github.com/unibus/unibus/sut/membershipd/repair"
-	"github.com/unibus/unibus/sut/membershipd/streams"
 )
 
 // This file holds the startup steps that concern the disk and the store; startup.go lists their order, and

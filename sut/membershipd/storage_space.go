@@ -8,8 +8,8 @@ import (
 	"github.com/unibus/unibus/sut/membershipd/internal/descriptors"
 	"github.com/unibus/unibus/sut/membershipd/internal/embedded"
 	"github.com/unibus/unibus/sut/membershipd/internal/space"
+	"github.com/unibus/unibus/sut/membershipd/internal/streams"
 	"github.com/unibus/unibus/sut/membershipd/internal/supervisor"
-	"github.com/unibus/unibus/sut/membershipd/streams"
 )
 
 // This file connects a node to package space, which keeps disks from filling up. A space.Budget estimates the free

@@ -21,8 +21,8 @@ import (
 	"github.com/unibus/unibus/sut/membershipd/access"
 	"github.com/unibus/unibus/sut/membershipd/control"
 	"github.com/unibus/unibus/sut/membershipd/internal/servertest"
-	"github.com/unibus/unibus/sut/membershipd/streams"
-	"github.com/unibus/unibus/sut/membershipd/users"
+	"github.com/unibus/unibus/sut/membershipd/internal/streams"
+	"github.com/unibus/unibus/sut/membershipd/internal/users"
 )
 
 // TestUsers is the life of a cluster's users: who gets in, what they may do, and how fast that

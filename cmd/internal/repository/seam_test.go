@@ -52,7 +52,7 @@ func TestOnlyTheSeamReachesIntoTheServer(t *testing.T) {
 
 func TestBreachesOfTheSeamAreFound(t *testing.T) {
 	t.Parallel()
-	const outside, inside = "sut/membershipd/users/x.go", seamDir + "/x.go"
+	const outside, inside = "sut/membershipd/internal/users/x.go", seamDir + "/x.go"
 	for code, name := range map[string]string{
 		`import u "unsafe"`:                          outside,
 		`func (l logger) Noticef(string, ...any) {}`: outside,

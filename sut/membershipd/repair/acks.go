@@ -10,8 +10,8 @@ import (
 
 	"github.com/unibus/unibus/sut/base/await"
 	"github.com/unibus/unibus/sut/membershipd/internal/seam"
+	"github.com/unibus/unibus/sut/membershipd/internal/streams"
 	"github.com/unibus/unibus/sut/membershipd/internal/workaround"
-	"github.com/unibus/unibus/sut/membershipd/streams"
 )
 
 // replayedWithin is the time from a node's readiness until all its streams have a leader.

@@ -14,8 +14,8 @@ import (
 	"github.com/unibus/unibus/sut/base/durable"
 	"github.com/unibus/unibus/sut/base/flock"
 	"github.com/unibus/unibus/sut/client"
+	"github.com/unibus/unibus/sut/membershipd"
 	"github.com/unibus/unibus/sut/membershipd/access"
-	"github.com/unibus/unibus/sut/membershipd/api"
 )
 
 // This file manages the directory in which "membershipd dev" keeps the data and the credentials of a local development
@@ -122,7 +122,7 @@ func (d directory) addCredentials() error {
 	if err != nil {
 		return err
 	}
-	if _, err := api.AddToSeedFile(d.file(firstAdminsFile), adminName, public, access.RoleAdmin); err != nil {
+	if _, err := membershipd.AddToSeedFile(d.file(firstAdminsFile), adminName, public, access.RoleAdmin); err != nil {
 		return fmt.Errorf("add the administrator: %w; is %s still the key of the first start?", err, d.file(keyFile))
 	}
 	return nil

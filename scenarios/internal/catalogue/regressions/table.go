@@ -14,7 +14,7 @@ const (
 	repair   = daemon + "/repair"
 	internal = daemon + "/internal/"
 	calls    = internal + "calls"
-	monitor  = daemon + "/monitor"
+	monitor  = internal + "monitor"
 	store    = "sut/store"
 )
 
@@ -25,7 +25,7 @@ var bugTests = []testEntry{
 	{Entry{"async-metadata", "With persist_mode async, a consumer still starts after a power failure."},
 		test{repair, "TestTornStateOfAnUnsyncedConsumer"}},
 	{Entry{"backlog-fits", "The default limits do not disconnect a worker that has a 40 MiB backlog."},
-		test{daemon + "/users", "TestABacklogFitsUnlessTheNodeIsFull"}},
+		test{internal + "users", "TestABacklogFitsUnlessTheNodeIsFull"}},
 	{Entry{"backlog-reread", "One delayed redelivery does not make idle nodes keep rereading a backlog."},
 		test{calls, "TestABacklogIsReadOnlyInFullSearches"}},
 	{Entry{"backup-omits-keys", "A snapshot has the keys that are overwritten while it is sent."},
@@ -48,7 +48,7 @@ var bugTests = []testEntry{
 	{Entry{"bucket-grows", "A bucket's files shrink to twice the size of its live data, plus one block."},
 		test{internal + "replay", "TestFilesShrinkToTheLiveMessages"}},
 	{Entry{"clock-age", "A node whose clock is ahead stops before it expires messages."},
-		test{daemon + "/clock", "TestClockLeaves"}},
+		test{internal + "clock", "TestClockLeaves"}},
 	{Entry{"compressed-append", "No uncompressed record is appended to a compressed block."},
 		test{repair, "TestCompressedLastBlock/indexed=true"}},
 	{Entry{"deleted-details", "Listing a stream's deleted sequences cannot exhaust a node's memory."},
@@ -112,7 +112,7 @@ var bugTests = []testEntry{
 	{Entry{"log-deleted", "A full disk does not make a stream delete its Raft log."},
 		test{internal + "embedded", "TestFullDiskEndsTheStream"}},
 	{Entry{"member-refused", "A node can still join after a crash of the first meta leader."},
-		test{daemon + "/streams", "TestALeftOutNodeIsAdded"}},
+		test{internal + "streams", "TestALeftOutNodeIsAdded"}},
 	{Entry{"memory-afresh", "A memory stream becomes available again after most of its nodes restart."},
 		test{calls, "TestTheLastCopyInMemoryStartsAfresh"}},
 	{Entry{"memory-budget", "A node that is short of memory closes a flooding client's connections, not a worker's."},
@@ -148,7 +148,7 @@ var bugTests = []testEntry{
 	{Entry{"publish-order", "Asynchronous publishes are stored in order across leader elections."},
 		test{daemon, "TestPublishOrderSurvivesElections"}},
 	{Entry{"publish-overtaken", "After a long election, a retry that a later publish has overtaken is refused."},
-		test{daemon + "/firewall", "TestAsynchronousPublishesKeepTheirOrder"}},
+		test{internal + "firewall", "TestAsynchronousPublishesKeepTheirOrder"}},
 	{Entry{"purged-key-returns", "A purged key stays purged after all nodes are killed, and no resync brings it back."},
 		test{daemon, "TestPurgedValuesStayPurged"}},
 	{Entry{"queued-comparison",
@@ -184,7 +184,7 @@ var bugTests = []testEntry{
 	{Entry{"restored-regroups", "A restored stream can shrink to one replica and grow again."},
 		test{calls, "TestRestores/scaled"}},
 	{Entry{"revocation-unconfirmed", "A user gets no deliveries from a revoked stream whose consumers may still run."},
-		test{daemon + "/users", "TestDeliveriesAreWithheldUntilASweepConfirmsTheRevocation"}},
+		test{internal + "users", "TestDeliveriesAreWithheldUntilASweepConfirmsTheRevocation"}},
 	{Entry{"route-backlog", "A route with a backlog stays open."},
 		test{internal + "failover", "TestBacklogClosesNoRoute"}},
 	{Entry{"seal-refused", "Sealing a stream is rejected if the stream could not restart afterwards."},
@@ -201,7 +201,7 @@ var bugTests = []testEntry{
 	{Entry{"short-pause-pulls", "A deposed leader tells its workers to pull again."},
 		test{internal + "failover", "TestDeposedLeaderEndsItsPulls"}},
 	{Entry{"shutdown-panic", "A node that is shutting down does not use the meta group after it has been removed."},
-		test{daemon + "/monitor", "TestAShutdownOvertakesTheObserver"}},
+		test{internal + "monitor", "TestAShutdownOvertakesTheObserver"}},
 	{Entry{"slow-catch-up", "A deposed leader drops its uncommitted entries at once."},
 		test{internal + "failover", "TestDeposedLeaderDropsItsTail"}},
 	{Entry{"slow-stop", "A shutdown is not aborted while it is still closing streams."},

@@ -9,8 +9,8 @@ import (
 
 	"github.com/unibus/unibus/sut/base/await"
 	"github.com/unibus/unibus/sut/membershipd/internal/seam"
+	"github.com/unibus/unibus/sut/membershipd/internal/streams"
 	"github.com/unibus/unibus/sut/membershipd/internal/workaround"
-	"github.com/unibus/unibus/sut/membershipd/streams"
 )
 
 // This file checks that an atomic batch fits within the storage limits (workaround BatchAtLimit). On a stream with one

@@ -9,8 +9,8 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 
 	"github.com/unibus/unibus/sut/membershipd/internal/seam"
+	"github.com/unibus/unibus/sut/membershipd/internal/streams"
 	"github.com/unibus/unibus/sut/membershipd/internal/workaround"
-	"github.com/unibus/unibus/sut/membershipd/streams"
 )
 
 // This file rejects the commit of an atomic batch that nats-server would mishandle. There are three cases:

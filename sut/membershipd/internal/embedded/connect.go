@@ -7,7 +7,7 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nkeys"
 
-	"github.com/unibus/unibus/sut/membershipd/users"
+	"github.com/unibus/unibus/sut/membershipd/internal/users"
 )
 
 // This file opens the in-process NATS connections over which the daemon uses its own embedded server.

@@ -14,8 +14,8 @@ import (
 	"github.com/unibus/unibus/sut/membershipd/internal/leadership"
 	"github.com/unibus/unibus/sut/membershipd/internal/seam"
 	"github.com/unibus/unibus/sut/membershipd/internal/servertest"
+	"github.com/unibus/unibus/sut/membershipd/internal/streams"
 	"github.com/unibus/unibus/sut/membershipd/repair"
-	"github.com/unibus/unibus/sut/membershipd/streams"
 )
 
 // slowServer has ten streams, each of which takes so long to close.

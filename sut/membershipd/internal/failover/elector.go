@@ -10,9 +10,9 @@ import (
 
 	"github.com/unibus/unibus/sut/membershipd/internal/leadership"
 	"github.com/unibus/unibus/sut/membershipd/internal/seam"
+	"github.com/unibus/unibus/sut/membershipd/internal/streams"
 	"github.com/unibus/unibus/sut/membershipd/internal/tick"
 	"github.com/unibus/unibus/sut/membershipd/internal/workaround"
-	"github.com/unibus/unibus/sut/membershipd/streams"
 )
 
 // This file has the loop that drives failover. Each round surveys the node's Raft groups, polls the peers once

@@ -9,9 +9,9 @@ import (
 
 	"github.com/unibus/unibus/sut/membershipd/internal/leadership"
 	"github.com/unibus/unibus/sut/membershipd/internal/seam"
+	"github.com/unibus/unibus/sut/membershipd/internal/streams"
 	"github.com/unibus/unibus/sut/membershipd/internal/tick"
 	"github.com/unibus/unibus/sut/membershipd/internal/workaround"
-	"github.com/unibus/unibus/sut/membershipd/streams"
 )
 
 // This file puts stream replicas on probation if their running node may have missed a configuration update.

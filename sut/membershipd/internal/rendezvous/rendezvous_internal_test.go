@@ -14,9 +14,9 @@ import (
 
 	"github.com/unibus/unibus/sut/base/await"
 	"github.com/unibus/unibus/sut/base/loopback"
-	"github.com/unibus/unibus/sut/membershipd/certs"
+	"github.com/unibus/unibus/sut/membershipd/internal/certs"
 	"github.com/unibus/unibus/sut/membershipd/internal/servertest"
-	"github.com/unibus/unibus/sut/membershipd/streams"
+	"github.com/unibus/unibus/sut/membershipd/internal/streams"
 	"github.com/unibus/unibus/sut/pki"
 )
 

@@ -17,8 +17,8 @@ import (
 	"github.com/unibus/unibus/sut/membershipd/access"
 	"github.com/unibus/unibus/sut/membershipd/control"
 	"github.com/unibus/unibus/sut/membershipd/health"
+	"github.com/unibus/unibus/sut/membershipd/internal/users"
 	"github.com/unibus/unibus/sut/membershipd/sso"
-	"github.com/unibus/unibus/sut/membershipd/users"
 )
 
 // A verified token yields an sso.Person, whose Key is derived from the person's name and identifies the user's record.

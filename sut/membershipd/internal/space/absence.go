@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/unibus/unibus/sut/base/await"
-	"github.com/unibus/unibus/sut/membershipd/streams"
+	"github.com/unibus/unibus/sut/membershipd/internal/streams"
 )
 
 // A node "steps out" when it stops its server for lack of disk space. This file decides when it starts the server

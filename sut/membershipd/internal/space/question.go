@@ -10,7 +10,7 @@ import (
 
 	"github.com/nats-io/nats.go"
 
-	"github.com/unibus/unibus/sut/membershipd/streams"
+	"github.com/unibus/unibus/sut/membershipd/internal/streams"
 )
 
 // This file lets a node ask all other nodes for a fresh report of their disk space, instead of waiting for their
