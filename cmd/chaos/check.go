@@ -13,7 +13,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/unibus/unibus/sut/checkup"
+	"github.com/unibus/unibus/scenarios/checkup"
 )
 
 // checkFlags is what 'chaos check' takes.

@@ -12,12 +12,12 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/unibus/unibus/sut/checkup"
+	"github.com/unibus/unibus/scenarios/checkup"
 )
 
 // TestCheck asks servers that repeat what a cluster of 2.10.22 with one unreplicated stream said.
 func TestCheck(t *testing.T) {
-	b, err := os.ReadFile("../../sut/checkup/testdata/defaults-2.10.22.json")
+	b, err := os.ReadFile("../../scenarios/checkup/testdata/defaults-2.10.22.json")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -103,9 +103,9 @@ func TestFailedCheckReplacesTheLastReport(t *testing.T) {
 	}
 }
 
-// A test of sut/checkup keeps proofs.sh equal to what check prints.
+// A test of scenarios/checkup keeps proofs.sh equal to what check prints.
 func TestRunAcceptsTheProofsOfCheck(t *testing.T) {
-	b, err := os.ReadFile("../../sut/checkup/testdata/proofs.sh")
+	b, err := os.ReadFile("../../scenarios/checkup/testdata/proofs.sh")
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -19,7 +19,7 @@ import (
 	"github.com/unibus/unibus/cmd/internal/checkformat"
 	"github.com/unibus/unibus/reports"
 	"github.com/unibus/unibus/reports/text"
-	"github.com/unibus/unibus/sut/checkup"
+	"github.com/unibus/unibus/scenarios/checkup"
 	"github.com/unibus/unibus/sut/pki"
 )
 

@@ -8,8 +8,8 @@ import (
 
 	"github.com/spf13/pflag"
 
+	"github.com/unibus/unibus/scenarios/checkup"
 	"github.com/unibus/unibus/sut/base/spelling"
-	"github.com/unibus/unibus/sut/checkup"
 )
 
 // loginFlags holds the flags for connecting to a running cluster. They match the flags of the nats CLI.

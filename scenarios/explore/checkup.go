@@ -10,10 +10,10 @@ import (
 
 	"github.com/dustin/go-humanize/english"
 
+	"github.com/unibus/unibus/scenarios/checkup"
 	"github.com/unibus/unibus/scenarios/engine"
 	"github.com/unibus/unibus/scenarios/internal/explore/guest"
 	"github.com/unibus/unibus/scenarios/simulated"
-	"github.com/unibus/unibus/sut/checkup"
 	"github.com/unibus/unibus/sut/cluster/program"
 	"github.com/unibus/unibus/sut/cluster/simulation"
 )

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/unibus/unibus/sut/checkup"
+	"github.com/unibus/unibus/scenarios/checkup"
 )
 
 func TestDisagreementsAreFindings(t *testing.T) {

@@ -15,10 +15,10 @@ import (
 	"github.com/unibus/unibus/reports"
 	"github.com/unibus/unibus/reports/check"
 	"github.com/unibus/unibus/reports/history"
+	"github.com/unibus/unibus/scenarios/checkup"
 	"github.com/unibus/unibus/scenarios/engine"
 	"github.com/unibus/unibus/scenarios/internal/plan"
 	"github.com/unibus/unibus/scenarios/simulated"
-	"github.com/unibus/unibus/sut/checkup"
 	"github.com/unibus/unibus/sut/cluster/simulation"
 )
 

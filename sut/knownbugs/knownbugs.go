@@ -1,5 +1,6 @@
 // Package knownbugs exposes the table of known nats-server bugs to code outside sut, which cannot import
-// sut/internal/serverbugs. The advice in a run's proof uses it to name the bugs that may explain a failure.
+// sut/internal/serverbugs. The advice in a run's proof uses it to name the bugs that may explain a failure, and
+// 'chaos check' to list the bugs of a running server.
 package knownbugs
 
 import (
@@ -34,6 +35,15 @@ func Version(text string) string { return release.Parse(text).String() }
 // DaemonLacksFixes reports whether a membershipd that embeds this nats-server version has known data loss or security
 // bugs. It returns false if text is not a version.
 func DaemonLacksFixes(text string) bool { return release.Before(text, "v"+release.AllFixes) }
+
+// All returns all known bugs. Callers must not modify the result.
+func All() []Bug { return serverbugs.All() }
+
+// Releases lists the releases that the table was compared with, the oldest first.
+func Releases() []string { return serverbugs.Releases() }
+
+// Fix returns the release to which v must be upgraded to fix b. It returns "" if v is not affected or no fix is known.
+func Fix(b Bug, v release.Version) string { return serverbugs.Fix(b, v) }
 
 // Find returns the bug with an ID, or the zero Bug.
 func Find(id string) Bug { return serverbugs.Find(id) }

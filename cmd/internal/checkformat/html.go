@@ -9,7 +9,7 @@ import (
 
 	"github.com/unibus/unibus/reports"
 	"github.com/unibus/unibus/reports/text"
-	"github.com/unibus/unibus/sut/checkup"
+	"github.com/unibus/unibus/scenarios/checkup"
 )
 
 //go:embed page.html.tmpl

@@ -7,7 +7,7 @@ import (
 
 	"github.com/unibus/unibus/reports"
 	"github.com/unibus/unibus/reports/text"
-	"github.com/unibus/unibus/sut/checkup"
+	"github.com/unibus/unibus/scenarios/checkup"
 )
 
 // Nagios reads only 4 KB of a plugin's output. These length limits leave room for the performance

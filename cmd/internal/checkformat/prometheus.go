@@ -9,8 +9,8 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/common/expfmt"
 
+	"github.com/unibus/unibus/scenarios/checkup"
 	"github.com/unibus/unibus/sut/base/spelling"
-	"github.com/unibus/unibus/sut/checkup"
 )
 
 // This file writes the result of 'chaos check' as Prometheus metrics. The label "item" names the checked cluster.

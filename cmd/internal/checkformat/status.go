@@ -7,7 +7,7 @@ import (
 	"cmp"
 
 	"github.com/unibus/unibus/reports"
-	"github.com/unibus/unibus/sut/checkup"
+	"github.com/unibus/unibus/scenarios/checkup"
 )
 
 // Status is the exit code of a Nagios plugin.

@@ -11,9 +11,9 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/unibus/unibus/scenarios/checkup"
 	"github.com/unibus/unibus/scenarios/experiment"
 	"github.com/unibus/unibus/scenarios/workload"
-	"github.com/unibus/unibus/sut/checkup"
 )
 
 // This file lets 'chaos init' write an experiment that resembles a running cluster. It adds a snapshot of the cluster

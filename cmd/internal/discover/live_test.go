@@ -14,8 +14,8 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 	"github.com/nats-io/nats.go"
 
+	"github.com/unibus/unibus/scenarios/checkup"
 	"github.com/unibus/unibus/scenarios/experiment"
-	"github.com/unibus/unibus/sut/checkup"
 )
 
 // trace collects the subjects that clients publish to, from a server's log.

@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/unibus/unibus/sut/checkup"
+	"github.com/unibus/unibus/scenarios/checkup"
 )
 
 func TestRunningStreamIsCappedByItsCluster(t *testing.T) {

@@ -62,7 +62,7 @@ var onlyImporters = []struct {
 			"reads and checks its configuration"},
 	{"github.com/compose-spec/", []string{"scenarios/internal/app/compose", "cmd/internal/discover"},
 		"one package reads and runs Compose projects, and 'chaos init' looks at what it has read"},
-	{"github.com/nats-io/jsm.go", []string{"sut/checkup", "cmd/membershipd"},
+	{"github.com/nats-io/jsm.go", []string{"scenarios/checkup", "cmd/membershipd"},
 		"one place in each program reads the contexts of the nats command"},
 	{"github.com/testcontainers/", []string{"docker"}, "one place knows containers; scenarios run on processes too"},
 	{"github.com/moby/", []string{"docker", "scenarios/internal/app/compose"},
@@ -73,11 +73,11 @@ var onlyImporters = []struct {
 	{"github.com/nats-io/nats.go",
 		[]string{"sut/membershipd", "cmd/membershipd", "sut/client", "scenarios/workload", "scenarios/bench",
 			"scenarios/internal/plan/generate", "scenarios/internal/app/tap", "scenarios/experiment/examples",
-			"scenarios/internal/app/drive", "scenarios/natstest", "sut/checkup", "scenarios/internal/plan/script",
+			"scenarios/internal/app/drive", "scenarios/natstest", "scenarios/checkup", "scenarios/internal/plan/script",
 			"scenarios/internal/bench/testbed", "scenarios/internal/bench/syncbench",
 			"scenarios/internal/catalogue/cost", "scenarios/internal/catalogue/uploads", "scenarios/internal/base/inventory"},
 		"recording clients are the only clients: an unrecorded operation is missing evidence; sut/client is what they, " +
-			"and users, are made of; scenarios/natstest gives them to programs under test; sut/checkup only asks, and only " +
+			"and users, are made of; scenarios/natstest gives them to programs under test; scenarios/checkup only asks, and only " +
 			"clusters that no scenario started, or a copy of one; a script has messages, but no connection; the evidence " +
 			"of cost is what the nodes count"},
 	{"github.com/prometheus/prometheus/", []string{},
@@ -176,7 +176,7 @@ var scenarioLayers = []struct {
 	{"plan", "internal/plan"},
 	{"catalogue", "internal/catalogue . acl certs coverage engine/enginetest features operator rehearsal restore " +
 		"secondsite secrets upgrade"},
-	{"tools", "internal/run internal/explore internal/bench bench bisect experiment explore export natstest regress " +
+	{"tools", "internal/run internal/explore internal/bench bench bisect checkup experiment explore export natstest regress " +
 		"runner simulated suite trackrecord"},
 }
 

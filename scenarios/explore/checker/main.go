@@ -14,8 +14,8 @@ import (
 	"os"
 	"time"
 
+	"github.com/unibus/unibus/scenarios/checkup"
 	"github.com/unibus/unibus/scenarios/workload"
-	"github.com/unibus/unibus/sut/checkup"
 )
 
 const timeout = 10 * time.Second

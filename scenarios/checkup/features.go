@@ -5,7 +5,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/unibus/unibus/sut/internal/serverbugs"
+	"github.com/unibus/unibus/sut/knownbugs"
 )
 
 // This file decides whether a cluster is exposed to a known nats-server bug. Each entry in the
@@ -24,7 +24,7 @@ import (
 // that has neither cannot be observed.
 type feature struct {
 	name   string
-	stream func(*serverbugs.Stream) bool
+	stream func(*knownbugs.Stream) bool
 	server func(*node) bool
 
 	minAccess     access // the access required to evaluate server
@@ -77,7 +77,7 @@ func serverFeature(name string, has func(*node) bool) feature {
 
 // withStreamFeatures merges the stream features defined by serverbugs into all, and returns all.
 func withStreamFeatures(all map[string]feature) map[string]feature {
-	for keyword, streamFeature := range serverbugs.Features {
+	for keyword, streamFeature := range knownbugs.Features {
 		f := all[keyword]
 		f.name, f.stream = streamFeature.Name, streamFeature.UsedBy
 		all[keyword] = f
@@ -87,17 +87,17 @@ func withStreamFeatures(all map[string]feature) map[string]feature {
 
 // bugMatchConfig converts the stream and its consumers to the form against which bugs are matched. If
 // the stream has consumers but none could be listed, one consumer with empty settings stands in.
-func (st *stream) bugMatchConfig() *serverbugs.Stream {
+func (st *stream) bugMatchConfig() *knownbugs.Stream {
 	consumers := len(st.Consumers)
 	if consumers == 0 && st.State.Consumers > 0 {
 		consumers = 1
 	}
-	s := &serverbugs.Stream{Consumers: make([]serverbugs.Consumer, consumers)}
+	s := &knownbugs.Stream{Consumers: make([]knownbugs.Consumer, consumers)}
 	config, _ := json.Marshal(st.Config) // both types use the server's JSON keys
 	_ = json.Unmarshal(config, s)
 	for i := range st.Consumers {
 		c := &st.Consumers[i].Config
-		s.Consumers[i] = serverbugs.Consumer{AckPolicy: c.AckPolicy, Filter: c.Filter, Filters: c.Filters,
+		s.Consumers[i] = knownbugs.Consumer{AckPolicy: c.AckPolicy, Filter: c.Filter, Filters: c.Filters,
 			FlowControl: c.FlowControl, MaxDeliver: c.MaxDeliver, RateLimit: c.RateLimit, BackOff: c.BackOff,
 			Inactive: c.InactiveThreshold}
 	}
@@ -111,14 +111,14 @@ type versionGroup struct {
 	complete bool // streams is known to hold all of the group's streams
 	nodes    []*node
 	streams  []*stream
-	settings map[*stream]*serverbugs.Stream
+	settings map[*stream]*knownbugs.Stream
 	cache    map[string]exposure // results of exposureTo; many bugs need the same features
 }
 
 // versionGroup returns the group for a version. A stream whose replicas are unknown belongs to every
 // group.
 func (s *snapshot) versionGroup(version string) *versionGroup {
-	g := &versionGroup{access: s.Access, cache: map[string]exposure{}, settings: map[*stream]*serverbugs.Stream{}}
+	g := &versionGroup{access: s.Access, cache: map[string]exposure{}, settings: map[*stream]*knownbugs.Stream{}}
 	noDataMissing := len(s.misses) == 0
 	g.complete = s.Access == serversAccess && noDataMissing
 	inGroup := map[string]bool{}

@@ -5,7 +5,7 @@ import (
 	"path/filepath"
 	"testing"
 
-	"github.com/unibus/unibus/sut/checkup"
+	"github.com/unibus/unibus/scenarios/checkup"
 )
 
 func TestContext(t *testing.T) {

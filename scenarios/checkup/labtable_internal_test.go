@@ -22,7 +22,7 @@ const labAge = 75 * time.Second
 // TestLab prints a table of what 'chaos check', 'nats audit' and 'nats server check' report for each state of a
 // cluster. It needs the nats command on the PATH:
 //
-//	go test -tags lab -run TestLab -parallel 14 -v ./sut/checkup
+//	go test -tags lab -run TestLab -parallel 14 -v ./scenarios/checkup
 func TestLab(t *testing.T) {
 	_, err := exec.LookPath("nats")
 	noError(t, err)

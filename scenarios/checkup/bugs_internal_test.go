@@ -7,7 +7,7 @@ import (
 	"testing"
 
 	"github.com/unibus/unibus/sut/base/release"
-	"github.com/unibus/unibus/sut/internal/serverbugs"
+	"github.com/unibus/unibus/sut/knownbugs"
 )
 
 // onRelease is a server of a cluster with the plain streams A and B.
@@ -85,7 +85,7 @@ func TestKnownBugsNameOnlyTheirStreams(t *testing.T) {
 }
 
 func TestAdvisedReleasesAreBetter(t *testing.T) {
-	for _, name := range serverbugs.Releases() {
+	for _, name := range knownbugs.Releases() {
 		s, v := onRelease(name), release.Parse(name)
 		for _, found := range knownBugs(s) {
 			f, advised := s.versionGroup(name), release.Parse(strings.TrimPrefix(found.Fix, "upgrade to "))
@@ -99,7 +99,7 @@ func TestAdvisedReleasesAreBetter(t *testing.T) {
 
 func TestTableOfBugsUsesKnownWords(t *testing.T) {
 	used := map[string]bool{}
-	for _, b := range serverbugs.All() {
+	for _, b := range knownbugs.All() {
 		if _, err := ParseSeverity(b.Severity); err != nil && b.Severity != "" {
 			t.Errorf("%s: %v", b.ID, err)
 		}
@@ -109,7 +109,7 @@ func TestTableOfBugsUsesKnownWords(t *testing.T) {
 			}
 		}
 	}
-	for _, symptom := range serverbugs.Symptoms() {
+	for _, symptom := range knownbugs.Symptoms() {
 		for _, words := range symptom.Bugs {
 			for _, word := range words {
 				used[word] = true

@@ -8,7 +8,7 @@ import (
 	"golang.org/x/mod/semver"
 
 	"github.com/unibus/unibus/sut/base/release"
-	"github.com/unibus/unibus/sut/internal/serverbugs"
+	"github.com/unibus/unibus/sut/knownbugs"
 )
 
 var releaseChecks = []check{
@@ -29,15 +29,15 @@ func KnownBugs(version string) []string {
 }
 
 // bugsOf leaves out bugs without a fix: no upgrade would help.
-func bugsOf(v release.Version) []serverbugs.Bug {
-	return slices.DeleteFunc(slices.Clone(serverbugs.All()), func(b serverbugs.Bug) bool {
-		return b.Severity == "" || serverbugs.Fix(b, v) == ""
+func bugsOf(v release.Version) []knownbugs.Bug {
+	return slices.DeleteFunc(slices.Clone(knownbugs.All()), func(b knownbugs.Bug) bool {
+		return b.Severity == "" || knownbugs.Fix(b, v) == ""
 	})
 }
 
 // threat is a bug that a versionGroup may meet.
 type threat struct {
-	serverbugs.Bug
+	knownbugs.Bug
 	exposure
 }
 
@@ -97,7 +97,7 @@ func unseenBugs(name string, threats []threat) string {
 
 // skipUnknown says so if the table was not compared with a version.
 func (s *snapshot) skipUnknown(name string, v release.Version) {
-	known := serverbugs.Releases()
+	known := knownbugs.Releases()
 	switch {
 	case v.Release == "" || v.Early:
 		s.recordSkipped(fmt.Sprintf("all known bugs of %q", name), "a released version of nats-server")
@@ -157,7 +157,7 @@ func (s *snapshot) bugLine(v release.Version, t threat) string {
 	if len(streams) > 0 {
 		line += " (" + list(streams) + ")"
 	}
-	return line + "; fixed in " + serverbugs.Fix(t.Bug, v)[1:] + ": " + t.Link
+	return line + "; fixed in " + knownbugs.Fix(t.Bug, v)[1:] + ": " + t.Link
 }
 
 // proof returns the command that reproduces the bug, on the same release if possible, or "".
@@ -180,7 +180,7 @@ func (f *versionGroup) upgrade(v release.Version, threats []threat) string {
 	if !slices.ContainsFunc(threats, urgent) {
 		return advice
 	}
-	step := f.nearest(v, nil, func(t threat) bool { return urgent(t) || t.critical() && serverbugs.Fix(t.Bug, v) == "" })
+	step := f.nearest(v, nil, func(t threat) bool { return urgent(t) || t.critical() && knownbugs.Fix(t.Bug, v) == "" })
 	if semver.MajorMinor(step) != semver.MajorMinor(all) {
 		advice += "; " + step[1:] +
 			" is a smaller step that fixes the critical bugs that apply, and adds no other critical bug"
@@ -191,8 +191,8 @@ func (f *versionGroup) upgrade(v release.Version, threats []threat) string {
 // nearest returns the first release after v that has the fixes of all threats, and no bad bug. The
 // newest release has every fix.
 func (f *versionGroup) nearest(v release.Version, threats []threat, bad func(threat) bool) (next string) {
-	for _, next = range serverbugs.Releases() {
-		unfixed := func(t threat) bool { return t.Affects(next) || semver.Compare(next, serverbugs.Fix(t.Bug, v)) < 0 }
+	for _, next = range knownbugs.Releases() {
+		unfixed := func(t threat) bool { return t.Affects(next) || semver.Compare(next, knownbugs.Fix(t.Bug, v)) < 0 }
 		if semver.Compare(next, v.String()) > 0 && !slices.ContainsFunc(threats, unfixed) &&
 			!slices.ContainsFunc(f.threats(release.Version{Release: next}), bad) {
 			break
