@@ -7,15 +7,15 @@ package scenarios
 import (
 	"slices"
 
-	"github.com/unibus/unibus/scenarios/acl"
 	"github.com/unibus/unibus/scenarios/engine"
-	"github.com/unibus/unibus/scenarios/features"
+	"github.com/unibus/unibus/scenarios/internal/catalogue/acl"
 	"github.com/unibus/unibus/scenarios/internal/catalogue/clock"
 	"github.com/unibus/unibus/scenarios/internal/catalogue/cost"
 	"github.com/unibus/unibus/scenarios/internal/catalogue/daemon"
 	"github.com/unibus/unibus/scenarios/internal/catalogue/disk"
 	"github.com/unibus/unibus/scenarios/internal/catalogue/elections"
 	"github.com/unibus/unibus/scenarios/internal/catalogue/everyday"
+	"github.com/unibus/unibus/scenarios/internal/catalogue/features"
 	"github.com/unibus/unibus/scenarios/internal/catalogue/groups"
 	"github.com/unibus/unibus/scenarios/internal/catalogue/label"
 	"github.com/unibus/unibus/scenarios/internal/catalogue/move"
@@ -23,13 +23,13 @@ import (
 	"github.com/unibus/unibus/scenarios/internal/catalogue/nodes"
 	"github.com/unibus/unibus/scenarios/internal/catalogue/operations"
 	"github.com/unibus/unibus/scenarios/internal/catalogue/regressions"
+	"github.com/unibus/unibus/scenarios/internal/catalogue/rehearsal"
 	"github.com/unibus/unibus/scenarios/internal/catalogue/restart"
+	"github.com/unibus/unibus/scenarios/internal/catalogue/restore"
+	"github.com/unibus/unibus/scenarios/internal/catalogue/secondsite"
+	"github.com/unibus/unibus/scenarios/internal/catalogue/secrets"
 	"github.com/unibus/unibus/scenarios/internal/catalogue/selftest"
 	"github.com/unibus/unibus/scenarios/internal/catalogue/uploads"
-	"github.com/unibus/unibus/scenarios/rehearsal"
-	"github.com/unibus/unibus/scenarios/restore"
-	"github.com/unibus/unibus/scenarios/secondsite"
-	"github.com/unibus/unibus/scenarios/secrets"
 )
 
 // RequiredFamilies must run before a default run can show anything.

@@ -174,8 +174,7 @@ var scenarioLayers = []struct {
 	{"engine", "engine workload traffic"},
 	{"app", "internal/app"},
 	{"plan", "internal/plan"},
-	{"catalogue", "internal/catalogue . acl certs coverage engine/enginetest features operator rehearsal restore " +
-		"secondsite secrets upgrade"},
+	{"catalogue", "internal/catalogue . coverage engine/enginetest upgrade"},
 	{"tools", "internal/run internal/explore internal/bench bench bisect checkup experiment explore export natstest regress " +
 		"runner simulated suite trackrecord"},
 }

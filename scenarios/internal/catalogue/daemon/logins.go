@@ -8,9 +8,9 @@ import (
 
 	"github.com/unibus/unibus/reports"
 	"github.com/unibus/unibus/reports/check"
-	"github.com/unibus/unibus/scenarios/acl"
 	"github.com/unibus/unibus/scenarios/engine"
 	"github.com/unibus/unibus/scenarios/internal/catalogue"
+	"github.com/unibus/unibus/scenarios/internal/catalogue/acl"
 	"github.com/unibus/unibus/scenarios/workload/access"
 	"github.com/unibus/unibus/sut/cluster"
 )

@@ -8,7 +8,7 @@ import (
 
 // TestGuideShowsRehearsedCommands checks that the manual has the commands that the rehearsal runs, line for line.
 func TestGuideShowsRehearsedCommands(t *testing.T) {
-	const guide = "../../docs/troubleshoot.md"
+	const guide = "../../../../docs/troubleshoot.md"
 	page, err := os.ReadFile(guide)
 	if err != nil {
 		t.Fatal(err)

@@ -9,7 +9,7 @@ import (
 
 	"github.com/unibus/unibus/faults"
 	"github.com/unibus/unibus/scenarios/engine"
-	"github.com/unibus/unibus/scenarios/operator"
+	"github.com/unibus/unibus/scenarios/internal/catalogue/operator"
 	"github.com/unibus/unibus/sut/cluster"
 )
 

@@ -5,7 +5,7 @@ import (
 	"errors"
 
 	"github.com/unibus/unibus/scenarios/engine"
-	"github.com/unibus/unibus/scenarios/operator"
+	"github.com/unibus/unibus/scenarios/internal/catalogue/operator"
 	"github.com/unibus/unibus/scenarios/workload"
 )
 

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/unibus/unibus/scenarios/engine"
-	"github.com/unibus/unibus/scenarios/operator"
+	"github.com/unibus/unibus/scenarios/internal/catalogue/operator"
 	"github.com/unibus/unibus/scenarios/workload"
 )
 

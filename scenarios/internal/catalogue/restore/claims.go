@@ -7,7 +7,7 @@ import (
 	"github.com/unibus/unibus/reports/check"
 	"github.com/unibus/unibus/reports/history"
 	"github.com/unibus/unibus/scenarios/engine"
-	"github.com/unibus/unibus/scenarios/operator"
+	"github.com/unibus/unibus/scenarios/internal/catalogue/operator"
 	"github.com/unibus/unibus/scenarios/traffic"
 )
 
