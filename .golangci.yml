@@ -44,7 +44,7 @@ linters:
       - path: example_test.go
         linters: [forbidigo] # examples show their output
       # nothing in a simulated world waits, so that none of its calls takes a context
-      - path: (scenarios/explore|scenarios/simulated|sut/cluster/simulation)/
+      - path: (scenarios/explore|scenarios/internal/run/simulated|sut/cluster/simulation)/
         linters: [contextcheck]
 formatters:
   enable:

@@ -13,9 +13,9 @@ import (
 	"github.com/unibus/unibus/reports/history"
 	"github.com/unibus/unibus/scenarios"
 	"github.com/unibus/unibus/scenarios/engine"
-	"github.com/unibus/unibus/scenarios/engine/enginetest"
 	"github.com/unibus/unibus/scenarios/internal/base/failover"
 	"github.com/unibus/unibus/scenarios/internal/base/verb"
+	"github.com/unibus/unibus/scenarios/internal/enginetest"
 	"github.com/unibus/unibus/sut/cluster"
 )
 

@@ -6,8 +6,8 @@ import (
 
 	"github.com/unibus/unibus/reports"
 	"github.com/unibus/unibus/scenarios/engine"
-	"github.com/unibus/unibus/scenarios/engine/enginetest"
 	"github.com/unibus/unibus/scenarios/internal/catalogue/operations"
+	"github.com/unibus/unibus/scenarios/internal/enginetest"
 	"github.com/unibus/unibus/sut/cluster"
 )
 

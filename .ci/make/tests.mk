@@ -18,7 +18,7 @@ LONG_PACKAGES = $(addprefix ./,$(sort $(dir $(LONG_FILES))))
 space := $() $()
 LONG_TIER = $(TIER) -tags long -run '^($(subst $(space),|,$(LONG_TESTS)))$$'
 # Simulations keep every core busy, and starve the engine and real clusters. So they run after the others.
-SIMULATING = $(addprefix ./scenarios/,simulated/ regress/ explore/ natstest/ export/ internal/plan/generate/) \
+SIMULATING = $(addprefix ./scenarios/,internal/run/simulated/ regress/ explore/ natstest/ export/ internal/plan/generate/) \
 	./sut/cluster/program/ ./sut/cluster/simulation/
 # These tests start dozens of containers at once. Beside others, the engine can take over a minute for that,
 # and keeps the clusters of those others waiting too.

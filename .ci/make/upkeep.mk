@@ -17,7 +17,7 @@ mutants: bin/chaos ## plant one bug per build in membershipd and check that the 
 	@$(CHAOS) mutants --out $(OUT)/track-record --copy-table-to $(OUT)/mutants --backend $(BACKEND) \
 		$(if $(MUTANT),--mutant $(MUTANT)) $(if $(SEED),--seed $(SEED))
 
-PAIRS = CGO_ENABLED=0 $(GO_TEST) -trimpath -count=1 -timeout 60m -tags long ./scenarios/simulated \
+PAIRS = CGO_ENABLED=0 $(GO_TEST) -trimpath -count=1 -timeout 60m -tags long ./scenarios/internal/run/simulated \
 	-run NoSettingHidesALoss -all-pairs
 pairs: ## simulate each pair of stream settings; check for false positives and for missed losses or stalls
 	@$(PAIRS)

@@ -14,7 +14,6 @@ import (
 	"slices"
 
 	"github.com/unibus/unibus/scenarios/explore"
-	"github.com/unibus/unibus/scenarios/simulated"
 	"github.com/unibus/unibus/sut/cluster"
 	"github.com/unibus/unibus/sut/cluster/natsconf"
 	"github.com/unibus/unibus/sut/cluster/program"
@@ -56,7 +55,7 @@ func pack(ctx context.Context, arch string) (err error) {
 			return err
 		}
 	}
-	for _, pkg := range []string{simulated.HarnessPackage, explore.CheckerPackage} {
+	for _, pkg := range []string{explore.HarnessPackage, explore.CheckerPackage} {
 		path, err := program.Module(ctx, pkg, o)
 		if err := errors.Join(err, add(w, path, program.Simulated, "")); err != nil {
 			return err

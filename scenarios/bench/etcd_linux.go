@@ -18,7 +18,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/unibus/unibus/scenarios/workload/pace"
+	"github.com/unibus/unibus/scenarios/internal/base/pace"
 	"github.com/unibus/unibus/sut/base/await"
 	"github.com/unibus/unibus/sut/base/loopback"
 )

@@ -7,8 +7,8 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/unibus/unibus/scenarios/internal/base/pace"
 	"github.com/unibus/unibus/scenarios/internal/bench/testbed"
-	"github.com/unibus/unibus/scenarios/workload/pace"
 	"github.com/unibus/unibus/sut/base/await"
 	"github.com/unibus/unibus/sut/cluster"
 	"github.com/unibus/unibus/sut/cluster/observe"

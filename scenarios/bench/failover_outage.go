@@ -9,7 +9,7 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/unibus/unibus/scenarios/workload/pace"
+	"github.com/unibus/unibus/scenarios/internal/base/pace"
 	"github.com/unibus/unibus/sut/base/await"
 	"github.com/unibus/unibus/sut/cluster"
 )

@@ -11,9 +11,9 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 	"github.com/nats-io/nkeys"
 
+	"github.com/unibus/unibus/scenarios/internal/base/pace"
 	"github.com/unibus/unibus/scenarios/internal/bench/testbed"
 	"github.com/unibus/unibus/scenarios/workload"
-	"github.com/unibus/unibus/scenarios/workload/pace"
 	unibus "github.com/unibus/unibus/sut/client"
 	"github.com/unibus/unibus/sut/cluster"
 )

@@ -11,7 +11,7 @@ import (
 	"github.com/unibus/unibus/reports"
 	"github.com/unibus/unibus/reports/check"
 	"github.com/unibus/unibus/scenarios/engine"
-	"github.com/unibus/unibus/scenarios/engine/enginetest"
+	"github.com/unibus/unibus/scenarios/internal/enginetest"
 )
 
 const crashOutput = "panic: planted\n\ngoroutine 7 [running]:\nserver.(*raft).run(0xc0)\n\t/src/raft.go:12 +0x1\n"

@@ -22,8 +22,8 @@ import (
 	"github.com/unibus/unibus/scenarios/internal/base/machine"
 	"github.com/unibus/unibus/scenarios/internal/base/queue"
 	"github.com/unibus/unibus/scenarios/internal/base/stall"
+	"github.com/unibus/unibus/scenarios/internal/clients/sampler"
 	"github.com/unibus/unibus/scenarios/workload"
-	"github.com/unibus/unibus/scenarios/workload/sampler"
 	"github.com/unibus/unibus/sut/cluster"
 	"github.com/unibus/unibus/sut/cluster/launch"
 )

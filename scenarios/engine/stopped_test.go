@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"github.com/unibus/unibus/scenarios/engine"
-	"github.com/unibus/unibus/scenarios/engine/enginetest"
+	"github.com/unibus/unibus/scenarios/internal/enginetest"
 )
 
 func TestProofHasTheStopAndWhatWasNotExamined(t *testing.T) {

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/unibus/unibus/scenarios/engine"
-	"github.com/unibus/unibus/scenarios/engine/enginetest"
+	"github.com/unibus/unibus/scenarios/internal/enginetest"
 )
 
 func TestProgressHasAWaitWhileItLasts(t *testing.T) {

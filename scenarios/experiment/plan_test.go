@@ -11,8 +11,8 @@ import (
 	"time"
 
 	"github.com/unibus/unibus/scenarios/engine"
-	"github.com/unibus/unibus/scenarios/engine/enginetest"
 	"github.com/unibus/unibus/scenarios/experiment"
+	"github.com/unibus/unibus/scenarios/internal/enginetest"
 	"github.com/unibus/unibus/scenarios/internal/plan"
 	"github.com/unibus/unibus/sut/cluster"
 )

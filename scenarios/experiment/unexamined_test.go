@@ -8,8 +8,8 @@ import (
 	"testing"
 
 	"github.com/unibus/unibus/reports"
-	"github.com/unibus/unibus/scenarios/engine/enginetest"
 	"github.com/unibus/unibus/scenarios/experiment"
+	"github.com/unibus/unibus/scenarios/internal/enginetest"
 	"github.com/unibus/unibus/sut/cluster"
 )
 

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/unibus/unibus/scenarios/internal/plan"
-	"github.com/unibus/unibus/scenarios/simulated"
+	"github.com/unibus/unibus/scenarios/internal/run/simulated"
 	"github.com/unibus/unibus/sut/cluster/simulation"
 )
 

@@ -13,7 +13,7 @@ import (
 	"github.com/unibus/unibus/scenarios/checkup"
 	"github.com/unibus/unibus/scenarios/engine"
 	"github.com/unibus/unibus/scenarios/internal/explore/guest"
-	"github.com/unibus/unibus/scenarios/simulated"
+	"github.com/unibus/unibus/scenarios/internal/run/simulated"
 	"github.com/unibus/unibus/sut/cluster/program"
 	"github.com/unibus/unibus/sut/cluster/simulation"
 )
@@ -28,8 +28,11 @@ import (
 // limit. 'chaos check' is known to miss streams that are gone, damaged files, stalled push consumers, differing
 // redelivery counts, and a meta group that counts too few members.
 
-// CheckerPackage is the command that runs the checks of 'chaos check' in the simulation.
-const CheckerPackage = "./scenarios/explore/checker"
+// The commands that an exploration runs in the simulation, besides the server.
+const (
+	HarnessPackage = simulated.HarnessPackage      // runs the clients and the faults
+	CheckerPackage = "./scenarios/explore/checker" // runs the checks of 'chaos check'
+)
 
 const (
 	// checkupClaimID fails if 'chaos check' and the other claims disagree about the end of a run.

@@ -20,7 +20,7 @@ import (
 	"github.com/unibus/unibus/scenarios/internal/plan/load"
 	"github.com/unibus/unibus/scenarios/internal/plan/planner"
 	"github.com/unibus/unibus/scenarios/internal/plan/script"
-	"github.com/unibus/unibus/scenarios/simulated"
+	"github.com/unibus/unibus/scenarios/internal/run/simulated"
 	"github.com/unibus/unibus/sut/cluster/simulation"
 )
 

@@ -12,7 +12,7 @@ import (
 	"github.com/unibus/unibus/scenarios/internal/explore/guest"
 	"github.com/unibus/unibus/scenarios/internal/explore/leak"
 	"github.com/unibus/unibus/scenarios/internal/explore/raft"
-	"github.com/unibus/unibus/scenarios/simulated"
+	"github.com/unibus/unibus/scenarios/internal/run/simulated"
 	"github.com/unibus/unibus/sut/cluster"
 	"github.com/unibus/unibus/sut/cluster/simulation"
 )

@@ -8,7 +8,7 @@ import (
 	"github.com/unibus/unibus/reports/history"
 	"github.com/unibus/unibus/scenarios/internal/explore/raft"
 	"github.com/unibus/unibus/scenarios/internal/explore/variant"
-	"github.com/unibus/unibus/scenarios/simulated"
+	"github.com/unibus/unibus/scenarios/internal/run/simulated"
 	"github.com/unibus/unibus/sut/cluster/simulation"
 )
 

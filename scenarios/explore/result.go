@@ -18,7 +18,7 @@ import (
 	"github.com/unibus/unibus/scenarios/checkup"
 	"github.com/unibus/unibus/scenarios/engine"
 	"github.com/unibus/unibus/scenarios/internal/plan"
-	"github.com/unibus/unibus/scenarios/simulated"
+	"github.com/unibus/unibus/scenarios/internal/run/simulated"
 	"github.com/unibus/unibus/sut/cluster/simulation"
 )
 

@@ -7,7 +7,7 @@ import (
 	"github.com/unibus/unibus/scenarios/internal/explore/variant"
 	"github.com/unibus/unibus/scenarios/internal/plan"
 	"github.com/unibus/unibus/scenarios/internal/plan/load"
-	"github.com/unibus/unibus/scenarios/simulated"
+	"github.com/unibus/unibus/scenarios/internal/run/simulated"
 	"github.com/unibus/unibus/sut/cluster"
 )
 

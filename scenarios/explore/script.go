@@ -8,7 +8,7 @@ import (
 
 	"github.com/unibus/unibus/scenarios/internal/explore/guest"
 	"github.com/unibus/unibus/scenarios/internal/plan/script"
-	"github.com/unibus/unibus/scenarios/simulated"
+	"github.com/unibus/unibus/scenarios/internal/run/simulated"
 	"github.com/unibus/unibus/sut/cluster/simulation"
 )
 

@@ -16,7 +16,7 @@ import (
 	"github.com/unibus/unibus/scenarios/internal/plan/generate"
 	"github.com/unibus/unibus/scenarios/internal/plan/load"
 	"github.com/unibus/unibus/scenarios/internal/plan/planner"
-	"github.com/unibus/unibus/scenarios/simulated"
+	"github.com/unibus/unibus/scenarios/internal/run/simulated"
 	"github.com/unibus/unibus/sut/cluster"
 	"github.com/unibus/unibus/sut/cluster/launch"
 	"github.com/unibus/unibus/sut/cluster/simulation"

@@ -8,7 +8,7 @@ import (
 	"strings"
 
 	"github.com/unibus/unibus/scenarios/experiment"
-	"github.com/unibus/unibus/scenarios/simulated"
+	"github.com/unibus/unibus/scenarios/internal/run/simulated"
 )
 
 // Check returns why the target cannot be explored, without building it.

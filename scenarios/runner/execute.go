@@ -9,7 +9,7 @@ import (
 
 	"github.com/unibus/unibus/scenarios/engine"
 	"github.com/unibus/unibus/scenarios/internal/run/executor"
-	"github.com/unibus/unibus/scenarios/simulated"
+	"github.com/unibus/unibus/scenarios/internal/run/simulated"
 )
 
 // execute runs the scenarios in this process, and then reruns those during which the machine stalled. A failed scenario

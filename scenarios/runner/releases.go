@@ -16,7 +16,7 @@ import (
 	"github.com/unibus/unibus/scenarios/internal/base/failover"
 	"github.com/unibus/unibus/scenarios/internal/plan"
 	"github.com/unibus/unibus/scenarios/internal/run/backend"
-	"github.com/unibus/unibus/scenarios/simulated"
+	"github.com/unibus/unibus/scenarios/internal/run/simulated"
 	"github.com/unibus/unibus/scenarios/suite"
 	"github.com/unibus/unibus/sut/cluster"
 	"github.com/unibus/unibus/sut/cluster/program"

@@ -9,8 +9,8 @@ import (
 	"github.com/unibus/unibus/reports"
 	"github.com/unibus/unibus/scenarios"
 	"github.com/unibus/unibus/scenarios/engine"
-	"github.com/unibus/unibus/scenarios/engine/enginetest"
 	"github.com/unibus/unibus/scenarios/internal/catalogue/label"
+	"github.com/unibus/unibus/scenarios/internal/enginetest"
 )
 
 func TestFoundingFamiliesRunAndReportFirst(t *testing.T) {

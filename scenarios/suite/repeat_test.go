@@ -11,8 +11,8 @@ import (
 	"github.com/unibus/unibus/reports/check"
 	"github.com/unibus/unibus/reports/history"
 	"github.com/unibus/unibus/scenarios/engine"
-	"github.com/unibus/unibus/scenarios/engine/enginetest"
 	"github.com/unibus/unibus/scenarios/internal/base/queue"
+	"github.com/unibus/unibus/scenarios/internal/enginetest"
 	"github.com/unibus/unibus/scenarios/suite"
 )
 

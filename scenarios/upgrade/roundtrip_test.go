@@ -3,7 +3,7 @@ package upgrade_test
 import (
 	"testing"
 
-	"github.com/unibus/unibus/scenarios/engine/enginetest"
+	"github.com/unibus/unibus/scenarios/internal/enginetest"
 	"github.com/unibus/unibus/scenarios/upgrade"
 )
 

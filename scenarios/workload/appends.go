@@ -11,7 +11,7 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"github.com/unibus/unibus/reports/history"
-	"github.com/unibus/unibus/scenarios/workload/pace"
+	"github.com/unibus/unibus/scenarios/internal/base/pace"
 )
 
 // Appends publishes to a stream with an expected last message: by sequence

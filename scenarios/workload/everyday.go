@@ -12,7 +12,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/unibus/unibus/reports/check"
-	"github.com/unibus/unibus/scenarios/workload/pace"
+	"github.com/unibus/unibus/scenarios/internal/base/pace"
 	"github.com/unibus/unibus/sut/cluster"
 )
 

@@ -8,7 +8,7 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"github.com/unibus/unibus/reports/history"
-	"github.com/unibus/unibus/scenarios/workload/pace"
+	"github.com/unibus/unibus/scenarios/internal/base/pace"
 )
 
 // This file has the workload that checks that an application can start during a fault. Each start is recorded as one

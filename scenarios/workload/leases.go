@@ -4,7 +4,7 @@ import (
 	"context"
 
 	"github.com/unibus/unibus/reports/history"
-	"github.com/unibus/unibus/scenarios/workload/pace"
+	"github.com/unibus/unibus/scenarios/internal/base/pace"
 )
 
 // This file generates traffic for testing locks that are built on a key-value bucket with a TTL. It only records the

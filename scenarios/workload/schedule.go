@@ -14,8 +14,8 @@ import (
 
 	"github.com/unibus/unibus/reports/check"
 	"github.com/unibus/unibus/reports/history"
+	"github.com/unibus/unibus/scenarios/internal/base/pace"
 	"github.com/unibus/unibus/scenarios/internal/base/subject"
-	"github.com/unibus/unibus/scenarios/workload/pace"
 )
 
 // This file has the workload that tests message schedules. It only records what it published and what fired, with times

@@ -11,7 +11,7 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"github.com/unibus/unibus/reports/history"
-	"github.com/unibus/unibus/scenarios/workload/pace"
+	"github.com/unibus/unibus/scenarios/internal/base/pace"
 )
 
 // A stock client uses nats.go with its default timeouts, retries, reconnect delays and heartbeats, and so shows

@@ -75,7 +75,8 @@ var onlyImporters = []struct {
 			"scenarios/internal/plan/generate", "scenarios/internal/app/tap", "scenarios/experiment/examples",
 			"scenarios/internal/app/drive", "scenarios/natstest", "scenarios/checkup", "scenarios/internal/plan/script",
 			"scenarios/internal/bench/testbed", "scenarios/internal/bench/syncbench",
-			"scenarios/internal/catalogue/cost", "scenarios/internal/catalogue/uploads", "scenarios/internal/base/inventory"},
+			"scenarios/internal/catalogue/cost", "scenarios/internal/catalogue/uploads", "scenarios/internal/base/inventory",
+			"scenarios/internal/clients"},
 		"recording clients are the only clients: an unrecorded operation is missing evidence; sut/client is what they, " +
 			"and users, are made of; scenarios/natstest gives them to programs under test; scenarios/checkup only asks, and only " +
 			"clusters that no scenario started, or a copy of one; a script has messages, but no connection; the evidence " +
@@ -85,7 +86,7 @@ var onlyImporters = []struct {
 	{"github.com/google/nftables", []string{"faults/faultd/network"}, "only the agent touches the kernel's tables"},
 	{"github.com/hanwen/go-fuse/", []string{"sut/cluster/powerfs/fusemount"},
 		"the model of a disk is tested without a kernel; one package binds it to FUSE"},
-	{"testing", []string{"scenarios/engine/enginetest", "scenarios/natstest", "sut/membershipd/internal/servertest",
+	{"testing", []string{"scenarios/internal/enginetest", "scenarios/natstest", "sut/membershipd/internal/servertest",
 		"sut/internal/synctrace"},
 		"product code is not test code"},
 }
@@ -165,18 +166,18 @@ func allowed(folder, dep string) bool {
 // scenarioLayers lists the layers of the folder scenarios, the lowest first. A package may import its own layer and
 // the layers below it. So the engine knows no scenario, and a scenario can be added without touching the engine.
 //
-// An internal package belongs to the layer whose folder it is in. Released packages cannot move, so they are listed.
+// An internal package belongs to the layer whose folder it is in. The other packages are listed by name.
 var scenarioLayers = []struct {
 	name    string
 	folders string // below scenarios, with their subfolders; "." is only the package scenarios itself
 }{
-	{"base", "internal/base admission"},
-	{"engine", "engine workload traffic"},
+	{"base", "internal/base"},
+	{"engine", "engine workload traffic internal/clients"},
 	{"app", "internal/app"},
 	{"plan", "internal/plan"},
-	{"catalogue", "internal/catalogue . coverage engine/enginetest upgrade"},
-	{"tools", "internal/run internal/explore internal/bench bench bisect checkup experiment explore export natstest regress " +
-		"runner simulated suite trackrecord"},
+	{"catalogue", "internal/catalogue internal/enginetest . coverage upgrade"},
+	{"tools", "internal/run internal/explore internal/bench bench bisect checkup experiment explore export natstest " +
+		"regress runner suite trackrecord"},
 }
 
 // layerOf returns the index of a package's layer, or -1 if it has none. If two folders contain the package, the higher

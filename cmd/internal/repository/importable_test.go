@@ -7,7 +7,7 @@ import (
 )
 
 // importablePackages is the number of packages that other modules can import. It may only fall.
-const importablePackages = 79
+const importablePackages = 71
 
 func TestNewPackagesAreInternal(t *testing.T) {
 	const format = `{{if and (ne .Name "main") .GoFiles}}{{.ImportPath}}{{end}}`

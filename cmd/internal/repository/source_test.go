@@ -16,7 +16,7 @@ func TestSourceIsComplete(t *testing.T) {
 	names := output(t, root, []string{"GOOS=linux", "CGO_ENABLED=0"}, "go", "list", "-deps", "-f", format,
 		"./cmd/chaos", "./cmd/membershipd", "./cmd/faultd", "./cmd/powerfs", "./docker/pause") + " " +
 		output(t, root, []string{"GOOS=wasip1", "GOARCH=wasm"}, "go", "list", "-deps", "-f", format,
-			"./cmd/membershipd", "./scenarios/simulated/harness", "./scenarios/explore/checker")
+			"./cmd/membershipd", "./scenarios/internal/run/simulated/harness", "./scenarios/explore/checker")
 	if n := len(strings.Fields(names)); n < 300 {
 		t.Fatalf("the programs have only %d files", n)
 	}

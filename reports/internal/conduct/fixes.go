@@ -1,6 +1,6 @@
 package conduct
 
-// Advice on what to change in an application or its experiment. scenarios/simulated/fixes_test.go reads
+// Advice on what to change in an application or its experiment. scenarios/internal/run/simulated/fixes_test.go reads
 // the constants whose names start with "fix" from this file. For each piece of advice, it requires an
 // example that fails without the change and passes with it.
 const (

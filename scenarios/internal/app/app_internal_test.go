@@ -14,7 +14,7 @@ import (
 	"github.com/unibus/unibus/reports/check"
 	"github.com/unibus/unibus/reports/history"
 	"github.com/unibus/unibus/scenarios/engine"
-	"github.com/unibus/unibus/scenarios/engine/enginetest"
+	"github.com/unibus/unibus/scenarios/internal/enginetest"
 	"github.com/unibus/unibus/scenarios/internal/plan/load"
 	"github.com/unibus/unibus/scenarios/workload"
 	"github.com/unibus/unibus/sut/base/await"

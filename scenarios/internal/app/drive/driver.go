@@ -17,8 +17,8 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"github.com/unibus/unibus/reports/history"
+	"github.com/unibus/unibus/scenarios/internal/base/pace"
 	"github.com/unibus/unibus/scenarios/workload"
-	"github.com/unibus/unibus/scenarios/workload/pace"
 )
 
 // This file sends a driver's requests. A driver gives the user's application work by repeating one request ([Spec]):

@@ -14,8 +14,8 @@ import (
 	"github.com/unibus/unibus/reports/check"
 	"github.com/unibus/unibus/scenarios/engine"
 	"github.com/unibus/unibus/scenarios/internal/catalogue/waitfor"
+	"github.com/unibus/unibus/scenarios/internal/clients/access"
 	"github.com/unibus/unibus/scenarios/traffic"
-	"github.com/unibus/unibus/scenarios/workload/access"
 	"github.com/unibus/unibus/sut/cluster"
 )
 

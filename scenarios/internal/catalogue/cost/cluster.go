@@ -13,8 +13,8 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"github.com/unibus/unibus/scenarios/engine"
+	"github.com/unibus/unibus/scenarios/internal/base/pace"
 	"github.com/unibus/unibus/scenarios/workload"
-	"github.com/unibus/unibus/scenarios/workload/pace"
 	"github.com/unibus/unibus/sut/base/await"
 	"github.com/unibus/unibus/sut/client"
 	"github.com/unibus/unibus/sut/cluster"

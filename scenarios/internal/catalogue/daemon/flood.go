@@ -11,9 +11,9 @@ import (
 	"github.com/unibus/unibus/reports/history"
 	"github.com/unibus/unibus/scenarios/engine"
 	"github.com/unibus/unibus/scenarios/internal/catalogue"
+	"github.com/unibus/unibus/scenarios/internal/clients/flood"
 	"github.com/unibus/unibus/scenarios/traffic"
 	"github.com/unibus/unibus/scenarios/workload"
-	"github.com/unibus/unibus/scenarios/workload/flood"
 	"github.com/unibus/unibus/sut/cluster"
 	"github.com/unibus/unibus/sut/cluster/observe"
 )

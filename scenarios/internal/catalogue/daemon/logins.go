@@ -11,7 +11,7 @@ import (
 	"github.com/unibus/unibus/scenarios/engine"
 	"github.com/unibus/unibus/scenarios/internal/catalogue"
 	"github.com/unibus/unibus/scenarios/internal/catalogue/acl"
-	"github.com/unibus/unibus/scenarios/workload/access"
+	"github.com/unibus/unibus/scenarios/internal/clients/access"
 	"github.com/unibus/unibus/sut/cluster"
 )
 

@@ -13,8 +13,8 @@ import (
 	"github.com/unibus/unibus/scenarios/internal/catalogue"
 	"github.com/unibus/unibus/scenarios/internal/catalogue/acl"
 	"github.com/unibus/unibus/scenarios/internal/catalogue/waitfor"
+	"github.com/unibus/unibus/scenarios/internal/clients/access"
 	"github.com/unibus/unibus/scenarios/traffic"
-	"github.com/unibus/unibus/scenarios/workload/access"
 	"github.com/unibus/unibus/sut/cluster"
 )
 

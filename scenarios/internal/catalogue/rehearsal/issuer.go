@@ -17,8 +17,8 @@ import (
 	"github.com/coreos/go-oidc/v3/oidc/oidctest"
 
 	"github.com/unibus/unibus/scenarios/engine"
+	"github.com/unibus/unibus/scenarios/internal/clients/wire"
 	"github.com/unibus/unibus/scenarios/workload"
-	"github.com/unibus/unibus/scenarios/workload/wire"
 	"github.com/unibus/unibus/sut/cluster"
 	"github.com/unibus/unibus/sut/pki"
 )

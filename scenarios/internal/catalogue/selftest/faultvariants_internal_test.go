@@ -5,7 +5,7 @@ import (
 	"testing"
 
 	"github.com/unibus/unibus/scenarios/engine"
-	"github.com/unibus/unibus/scenarios/engine/enginetest"
+	"github.com/unibus/unibus/scenarios/internal/enginetest"
 	"github.com/unibus/unibus/sut/cluster"
 )
 

@@ -7,7 +7,7 @@ import (
 	"os"
 
 	"github.com/unibus/unibus/scenarios/engine"
-	"github.com/unibus/unibus/scenarios/simulated"
+	"github.com/unibus/unibus/scenarios/internal/run/simulated"
 	"github.com/unibus/unibus/scenarios/workload"
 )
 

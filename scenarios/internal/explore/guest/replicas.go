@@ -6,7 +6,7 @@ import (
 	"github.com/unibus/unibus/scenarios/internal/explore/variant"
 	"github.com/unibus/unibus/scenarios/internal/plan/load"
 	"github.com/unibus/unibus/scenarios/internal/plan/replicas"
-	"github.com/unibus/unibus/scenarios/simulated"
+	"github.com/unibus/unibus/scenarios/internal/run/simulated"
 )
 
 // replicasAgree returns the claims that the replicas of the workloads' streams have equal files.

@@ -29,7 +29,7 @@ import (
 	"github.com/unibus/unibus/scenarios/internal/plan"
 	"github.com/unibus/unibus/scenarios/internal/plan/load"
 	"github.com/unibus/unibus/scenarios/internal/plan/replicas"
-	"github.com/unibus/unibus/scenarios/simulated"
+	"github.com/unibus/unibus/scenarios/internal/run/simulated"
 	"github.com/unibus/unibus/scenarios/workload"
 	"github.com/unibus/unibus/sut/base/await"
 	"github.com/unibus/unibus/sut/cluster"

@@ -7,7 +7,7 @@ import (
 	"cmp"
 	"slices"
 
-	"github.com/unibus/unibus/scenarios/simulated"
+	"github.com/unibus/unibus/scenarios/internal/run/simulated"
 	"github.com/unibus/unibus/sut/cluster"
 )
 

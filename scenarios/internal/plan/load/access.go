@@ -7,9 +7,9 @@ import (
 	"github.com/unibus/unibus/reports"
 	"github.com/unibus/unibus/reports/check"
 	"github.com/unibus/unibus/scenarios/engine"
+	"github.com/unibus/unibus/scenarios/internal/clients/access"
 	"github.com/unibus/unibus/scenarios/traffic"
 	"github.com/unibus/unibus/scenarios/workload"
-	"github.com/unibus/unibus/scenarios/workload/access"
 	"github.com/unibus/unibus/sut/cluster"
 )
 

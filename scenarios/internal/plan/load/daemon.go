@@ -10,9 +10,9 @@ import (
 	"github.com/unibus/unibus/reports/check"
 	"github.com/unibus/unibus/reports/history"
 	"github.com/unibus/unibus/scenarios/engine"
+	"github.com/unibus/unibus/scenarios/internal/clients/sampler"
 	"github.com/unibus/unibus/scenarios/traffic"
 	"github.com/unibus/unibus/scenarios/workload"
-	"github.com/unibus/unibus/scenarios/workload/sampler"
 	"github.com/unibus/unibus/sut/cluster"
 )
 

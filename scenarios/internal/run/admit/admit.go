@@ -6,8 +6,8 @@ import (
 	"context"
 	"time"
 
-	"github.com/unibus/unibus/scenarios/admission"
 	"github.com/unibus/unibus/scenarios/engine"
+	"github.com/unibus/unibus/scenarios/internal/base/admission"
 	"github.com/unibus/unibus/scenarios/internal/base/queue"
 	"github.com/unibus/unibus/scenarios/internal/catalogue/label"
 )

@@ -74,5 +74,5 @@
 // The scenario power-failure-groups cuts the power during groups, and the mutant acks-before-sync must fail it. To
 // cut the power at every write in the simulation, run:
 //
-//	go test -tags long ./scenarios/simulated -run EveryWriteOfAGroup -timeout 0 -crash-every 1
+//	go test -tags long ./scenarios/internal/run/simulated -run EveryWriteOfAGroup -timeout 0 -crash-every 1
 package groupcommit

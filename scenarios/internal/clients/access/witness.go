@@ -7,8 +7,8 @@ import (
 	"sync"
 	"time"
 
+	"github.com/unibus/unibus/scenarios/internal/clients/wire"
 	"github.com/unibus/unibus/scenarios/workload"
-	"github.com/unibus/unibus/scenarios/workload/wire"
 	"github.com/unibus/unibus/sut/base/await"
 	"github.com/unibus/unibus/sut/client"
 	"github.com/unibus/unibus/sut/cluster"

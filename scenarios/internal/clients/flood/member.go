@@ -7,8 +7,8 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"github.com/unibus/unibus/scenarios/internal/clients/wire"
 	"github.com/unibus/unibus/scenarios/workload"
-	"github.com/unibus/unibus/scenarios/workload/wire"
 	"github.com/unibus/unibus/sut/cluster"
 )
 

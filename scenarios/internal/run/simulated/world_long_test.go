@@ -11,7 +11,7 @@ import (
 
 	"github.com/unibus/unibus/reports"
 	"github.com/unibus/unibus/scenarios/internal/plan"
-	"github.com/unibus/unibus/scenarios/simulated"
+	"github.com/unibus/unibus/scenarios/internal/run/simulated"
 	"github.com/unibus/unibus/sut/cluster"
 	"github.com/unibus/unibus/sut/cluster/program"
 	"github.com/unibus/unibus/sut/cluster/simulation"

@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"github.com/unibus/unibus/scenarios/internal/app"
-	"github.com/unibus/unibus/scenarios/simulated"
+	"github.com/unibus/unibus/scenarios/internal/run/simulated"
 	"github.com/unibus/unibus/sut/cluster/simulation"
 )
 

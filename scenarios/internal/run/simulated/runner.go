@@ -24,7 +24,7 @@ import (
 )
 
 // HarnessPackage is the command that runs on the harness's machine.
-const HarnessPackage = "./scenarios/simulated/harness"
+const HarnessPackage = "./scenarios/internal/run/simulated/harness"
 
 const (
 	// maxVirtual ends a scenario that does not end.

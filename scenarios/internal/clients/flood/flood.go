@@ -17,8 +17,8 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/unibus/unibus/scenarios/internal/clients/wire"
 	"github.com/unibus/unibus/scenarios/workload"
-	"github.com/unibus/unibus/scenarios/workload/wire"
 	"github.com/unibus/unibus/sut/base/proc"
 	"github.com/unibus/unibus/sut/cluster"
 	"golang.org/x/sync/errgroup"

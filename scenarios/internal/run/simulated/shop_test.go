@@ -22,7 +22,7 @@ func TestEachBugOfTheShopIsFound(t *testing.T) {
 	}
 	for _, bug := range []string{"", "retry-without-id", "retry-after-window", "publish-lost", "acked-without-work",
 		"repeated-effect", "ack-wait-exceeded", "never-reconnected", "one-server", "stays-silent", "slow-consumer"} {
-		f, err := experiment.Read("../experiment/examples/shop/chaos.yaml")
+		f, err := experiment.Read("../../../experiment/examples/shop/chaos.yaml")
 		must(t, err)
 		f.App.Env["SHOP_BUG"] = bug
 		proofs, err := runner.RunPlan(t.Context(), &runner.Options{Backend: inside.Name, Seed: 1, Seeded: true, Procs: 1,

@@ -18,8 +18,8 @@ import (
 
 	"github.com/unibus/unibus/reports/check"
 	"github.com/unibus/unibus/reports/history"
+	"github.com/unibus/unibus/scenarios/internal/base/pace"
 	"github.com/unibus/unibus/scenarios/workload"
-	"github.com/unibus/unibus/scenarios/workload/pace"
 	"github.com/unibus/unibus/sut/base/await"
 )
 

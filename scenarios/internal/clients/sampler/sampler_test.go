@@ -12,8 +12,8 @@ import (
 	"time"
 
 	"github.com/unibus/unibus/reports/history"
+	"github.com/unibus/unibus/scenarios/internal/clients/sampler"
 	"github.com/unibus/unibus/scenarios/workload"
-	"github.com/unibus/unibus/scenarios/workload/sampler"
 	"github.com/unibus/unibus/sut/cluster"
 )
 
