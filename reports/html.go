@@ -16,9 +16,9 @@ import (
 	"strings"
 	"time"
 
-	"github.com/unibus/unibus/reports/chart"
 	"github.com/unibus/unibus/reports/check"
 	"github.com/unibus/unibus/reports/history"
+	"github.com/unibus/unibus/reports/internal/chart"
 	"github.com/unibus/unibus/reports/internal/overview"
 	"github.com/unibus/unibus/reports/text"
 )

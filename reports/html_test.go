@@ -15,9 +15,9 @@ import (
 	"time"
 
 	"github.com/unibus/unibus/reports"
-	"github.com/unibus/unibus/reports/chart"
 	"github.com/unibus/unibus/reports/check"
 	"github.com/unibus/unibus/reports/history"
+	"github.com/unibus/unibus/reports/internal/chart"
 )
 
 func drawn(t testing.TB, p reports.Proof, h *history.History) string {

@@ -14,7 +14,7 @@ import (
 	"github.com/prometheus/procfs"
 	"golang.org/x/sys/unix"
 
-	"github.com/unibus/unibus/faults/faultd/network"
+	"github.com/unibus/unibus/faults/faultd/internal/network"
 	"github.com/unibus/unibus/sut/cluster/agent"
 )
 

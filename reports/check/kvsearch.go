@@ -3,8 +3,8 @@ package check
 import (
 	"time"
 
-	"github.com/unibus/unibus/reports/check/linear"
 	"github.com/unibus/unibus/reports/history"
+	"github.com/unibus/unibus/reports/internal/linear"
 )
 
 // searched is the result of searching all keys.

@@ -12,7 +12,7 @@ import (
 	"github.com/unibus/unibus/scenarios/internal/explore/variant"
 	"github.com/unibus/unibus/sut/cluster"
 	"github.com/unibus/unibus/sut/cluster/program"
-	"github.com/unibus/unibus/sut/cluster/simulation/rewrite"
+	"github.com/unibus/unibus/sut/cluster/simulation"
 )
 
 func TestRareBlocksGainLessEachTime(t *testing.T) {
@@ -22,7 +22,7 @@ func TestRareBlocksGainLessEachTime(t *testing.T) {
 		want      float64
 	}{{"a", 2}, {"a", 1}, {"a", 0.5}, {"a", 0.25}, {"a", 0}, {"another build", 2}} {
 		v := visit{all: &r}
-		if v.addCode(c.numbering, []int{7, 900, 7}, &rewrite.Coverage{}); v.gain != c.want {
+		if v.addCode(c.numbering, []int{7, 900, 7}, &simulation.Coverage{}); v.gain != c.want {
 			t.Errorf("cluster %d gains %v, want %v", i+1, v.gain, c.want)
 		}
 	}

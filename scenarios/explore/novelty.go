@@ -7,7 +7,7 @@ import (
 	"sync"
 	"unicode"
 
-	"github.com/unibus/unibus/sut/cluster/simulation/rewrite"
+	"github.com/unibus/unibus/sut/cluster/simulation"
 )
 
 const (
@@ -39,7 +39,7 @@ type reached struct {
 	States    tally  `json:"states"`    // of Raft, of the model, of the faults in force, and log lines; by their hashes
 
 	mu        sync.Mutex
-	functions rewrite.Coverage // of this exploration alone, for its totals
+	functions simulation.Coverage // of this exploration alone, for its totals
 }
 
 // useNumbering forgets the blocks of another build.
@@ -88,7 +88,7 @@ func (v *visit) count(all, own *tally, i int) {
 	}
 }
 
-func (v *visit) addCode(numbering string, blocks []int, functions *rewrite.Coverage) {
+func (v *visit) addCode(numbering string, blocks []int, functions *simulation.Coverage) {
 	v.all.mu.Lock()
 	defer v.all.mu.Unlock()
 	v.all.functions.Add(functions)

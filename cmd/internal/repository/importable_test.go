@@ -7,7 +7,7 @@ import (
 )
 
 // importablePackages is the number of packages that other modules can import. It may only fall.
-const importablePackages = 71
+const importablePackages = 66
 
 func TestNewPackagesAreInternal(t *testing.T) {
 	const format = `{{if and (ne .Name "main") .GoFiles}}{{.ImportPath}}{{end}}`

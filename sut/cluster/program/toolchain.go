@@ -12,7 +12,7 @@ import (
 	"regexp"
 	"strings"
 
-	"github.com/unibus/unibus/sut/cluster/simulation/overlay"
+	"github.com/unibus/unibus/sut/cluster/internal/overlay"
 )
 
 // A toolchain is a Go release that builds for the simulation. The go command switches to a newer release

@@ -3,12 +3,15 @@ package simulation
 import (
 	"bytes"
 
-	"github.com/unibus/unibus/sut/cluster/simulation/rewrite"
+	"github.com/unibus/unibus/sut/cluster/simulation/internal/rewrite"
 )
 
 // This file reads block coverage and memory statistics from the guest, the program that runs on a simulated
 // machine. The guest keeps them in a variable that the host accesses while the guest is idle: see
 // [rewrite.Shared].
+
+// Coverage is a set of functions, with one bit for each entry of [Program.Functions].
+type Coverage = rewrite.Coverage
 
 // Blocks returns the number of basic blocks whose coverage is recorded: both sides of each branch in p.Functions.
 func (p *Program) Blocks() int { return p.layout.Blocks() }

@@ -7,7 +7,7 @@ import (
 	"strings"
 
 	"github.com/unibus/unibus/sut/cluster/simulation/internal/amd64"
-	"github.com/unibus/unibus/sut/cluster/simulation/rewrite"
+	"github.com/unibus/unibus/sut/cluster/simulation/internal/rewrite"
 )
 
 // This file runs a simulated program, a WebAssembly module, as translated amd64 machine code. It is the fast

@@ -5,7 +5,7 @@ package simulation
 import (
 	"errors"
 
-	"github.com/unibus/unibus/sut/cluster/simulation/rewrite"
+	"github.com/unibus/unibus/sut/cluster/simulation/internal/rewrite"
 )
 
 // loadNative always fails on this platform, which makes [Load] use the portable engine.

@@ -11,7 +11,7 @@ import (
 	"github.com/tetratelabs/wazero/experimental"
 
 	"github.com/unibus/unibus/sut/base/flock"
-	"github.com/unibus/unibus/sut/cluster/simulation/rewrite"
+	"github.com/unibus/unibus/sut/cluster/simulation/internal/rewrite"
 )
 
 // This file runs a simulated program, a WebAssembly module, on any host. It is the fallback for the faster native

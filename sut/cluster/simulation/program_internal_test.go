@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/unibus/unibus/sut/cluster/program"
-	"github.com/unibus/unibus/sut/cluster/simulation/rewrite"
+	"github.com/unibus/unibus/sut/cluster/simulation/internal/rewrite"
 )
 
 // guests compiles testdata/guest as Go has written it, and for each engine of this host.

@@ -7,7 +7,7 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/unibus/unibus/sut/cluster/simulation/rewrite"
+	"github.com/unibus/unibus/sut/cluster/simulation/internal/rewrite"
 )
 
 func TestRewrittenProgram(t *testing.T) {

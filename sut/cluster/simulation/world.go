@@ -60,7 +60,7 @@ import (
 
 	"github.com/unibus/unibus/sut/cluster"
 	"github.com/unibus/unibus/sut/cluster/agent"
-	"github.com/unibus/unibus/sut/cluster/simulation/rewrite"
+	"github.com/unibus/unibus/sut/cluster/simulation/internal/rewrite"
 )
 
 // Epoch is the true time at which every run begins.

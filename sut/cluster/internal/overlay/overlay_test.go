@@ -8,8 +8,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/unibus/unibus/sut/cluster/internal/overlay"
 	"github.com/unibus/unibus/sut/cluster/program"
-	"github.com/unibus/unibus/sut/cluster/simulation/overlay"
 )
 
 func goroot(t *testing.T) string {
