@@ -39,8 +39,6 @@ linters:
     rules:
       - path: scenarios/suite/
         text: should not use dot imports
-      - path: docker/hosts/fleet.go # older than the replacement
-        text: SetNodes is deprecated
       - path: example_test.go
         linters: [forbidigo] # examples show their output
       # nothing in a simulated world waits, so that none of its calls takes a context

@@ -69,7 +69,7 @@ func (f *Fleet) build(ctx context.Context) (err error) {
 		h := &host{f: f, id: cluster.NodeID(fmt.Sprintf("n%d", i+1))}
 		f.hosts, nodes = append(f.hosts, h), append(nodes, h)
 	}
-	f.SetNodes(nodes, f.spec.Size)
+	f.SetLayout(cluster.Single(f.spec.Size, f.spec.Spare), nodes)
 	if err := f.each(func(h *host) error { return h.boot(ctx) }); err != nil {
 		return err
 	}

@@ -69,11 +69,6 @@ func (c *Cluster) JetStream() jetstream.JetStream {
 	return js
 }
 
-// Record returns a client that publishes through js, and gives each message a header Recorded-As.
-//
-// Deprecated: every connection to [Cluster.URL] is recorded.
-func (c *Cluster) Record(js jetstream.JetStream) jetstream.JetStream { return c.env.Record(js) }
-
 // Received records that the program under test has received m. Once it has been called for a stream, [Cluster.Verify]
 // also fails if any message stored in that stream was never received, unless the stream is a work queue. Received is
 // safe to call from any goroutine.

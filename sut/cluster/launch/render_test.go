@@ -261,19 +261,18 @@ func content(t *testing.T, c launch.Command, path string) string {
 // TestSecondSite: the spare nodes know each other and where the first site listens, not its routes.
 func TestSecondSite(t *testing.T) {
 	spec := cluster.Spec{Size: 2, Spare: 2, SiteKey: []byte("seed")}
-	at := func(i int) (listen, dial string) { return fmt.Sprint("0.0.0.0:", i), fmt.Sprint("n", i, ":7422") }
-	for i, want := range []launch.Addresses{
-		{Leafnodes: "0.0.0.0:0"}, {Leafnodes: "0.0.0.0:1"}, {FirstSite: []string{"n0:7422", "n1:7422"}},
+	hosts := launch.Hosts(func(id cluster.NodeID) string { return string(id) })
+	first, second := []string{"n1:6222", "n2:6222"}, []string{"n3:6222", "n4:6222"}
+	for id, want := range map[cluster.NodeID]launch.Addresses{
+		"n1": {Routes: first, Leafnodes: "0.0.0.0:7422"},
+		"n2": {Routes: first, Leafnodes: "0.0.0.0:7422"},
+		"n3": {Routes: second, FirstSite: []string{"n1:7422", "n2:7422"}},
+		"n4": {Routes: second, FirstSite: []string{"n2:7422", "n1:7422"}},
 	} {
-		var got launch.Addresses
-		got.ConnectSites(spec, i, at)
-		if got.Leafnodes != want.Leafnodes || !slices.Equal(got.FirstSite, want.FirstSite) {
-			t.Errorf("node %d has %+v", i, got)
-		}
-		for j := range 4 {
-			if launch.Knows(spec, i, j) != (i/2 == j/2) {
-				t.Errorf("whether node %d knows node %d is wrong", i, j)
-			}
+		got := launch.Wire(spec.Layout(), id, hosts)
+		if got.Leafnodes != want.Leafnodes || !slices.Equal(got.FirstSite, want.FirstSite) ||
+			!slices.Equal(got.Routes, want.Routes) {
+			t.Errorf("%s has %+v", id, got)
 		}
 	}
 	n := testNode(t, cluster.Membershipd)

@@ -1,6 +1,0 @@
-package docker
-
-// ProjectLabel was renamed.
-//
-// Deprecated: use [LabelProject].
-const ProjectLabel = LabelProject

@@ -1,6 +1,0 @@
-package history
-
-// StageBystand was renamed.
-//
-// Deprecated: use [StageOthers].
-const StageBystand = StageOthers
