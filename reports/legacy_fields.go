@@ -6,7 +6,6 @@ import (
 
 	"github.com/unibus/unibus/reports/check"
 	"github.com/unibus/unibus/reports/history"
-	"github.com/unibus/unibus/reports/internal/former"
 )
 
 // This file defines the JSON layouts of a report's files: the evidence (what one scenario's run recorded), the proof
@@ -45,7 +44,7 @@ func (f evidenceFile) compareAliases(c *comparison) {
 type proofFile struct {
 	Proof
 	Evidence evidenceFile  `json:"evidence"`
-	Claims   []ClaimResult `json:"claims"` // including the first release's claim IDs
+	Claims   []ClaimResult `json:"claims"` // up to release 0.8.0, with the first release's claim IDs
 	Faults   []faultFile   `json:"faults"`
 	Controls []controlFile `json:"controls"` // now SelfTests
 }
@@ -83,10 +82,7 @@ func mapSlice[A, B any](from []A, convert func(A) B) []B {
 func (p Proof) file() proofFile {
 	return proofFile{
 		Proof: p, Evidence: p.Evidence.file(),
-		Claims: mapSlice(p.Claims, func(r ClaimResult) ClaimResult {
-			r.Claim.FormerID = cmp.Or(r.Claim.FormerID, former.ClaimID(p.Evidence.Scenario, r.Claim.ID))
-			return r
-		}),
+		Claims:   p.Claims,
 		Faults:   mapSlice(p.Faults, func(f history.FaultRun) faultFile { return faultFile{f, f.Others} }),
 		Controls: mapSlice(p.SelfTests, func(t SelfTest) controlFile { return controlFile(t) }),
 	}
@@ -96,7 +92,7 @@ func (f proofFile) current() Proof {
 	p := f.Proof
 	p.Evidence = f.Evidence.current()
 	p.Claims = mapSlice(f.Claims, func(r ClaimResult) ClaimResult {
-		// Remove the FormerID that Proof.file added, because the evidence does not have it. A claim about the user's
+		// Remove the FormerID that older proofs added, because the evidence does not have it. A claim about the user's
 		// application keeps its FormerID, which is part of the claim: "app-works-2" for "app-works-billing".
 		if !r.Claim.aboutApp() {
 			r.Claim.FormerID = ""

@@ -79,11 +79,6 @@ type Decision struct {
 	Notes []string `json:"notes,omitempty"`
 	// Resume has the command that goes on with an inconclusive run, or one for each shard.
 	Resume []string `json:"resume,omitempty"`
-
-	// The former names of Build.Digest, Build.Kind and the folders of Bundles.
-	Subject     string   `json:"subject,omitempty"`
-	SubjectKind string   `json:"subject_kind,omitempty"`
-	Counted     []string `json:"counted,omitempty"`
 }
 
 // Bundle is a folder that was verified. The digest of its manifest tells what was in it.
@@ -170,10 +165,9 @@ func (g Gate) DecideOn(c Choice) Decision {
 		} else {
 			proofs[name] = p
 		}
-		d.Bundles, d.Counted = append(d.Bundles, b.Bundle), append(d.Counted, dir)
+		d.Bundles = append(d.Bundles, b.Bundle)
 	}
 	d.Run, d.Build = run.Plan.Run, run.Build
-	d.Subject, d.SubjectKind = d.Build.Digest, d.Build.Kind
 	if !digestForm.MatchString(d.Build.Digest) {
 		d.add("build", Inconclusive, "No bundle names the binary under test (digest %q).", d.Build.Digest)
 	}

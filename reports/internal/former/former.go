@@ -46,8 +46,8 @@ var claims = map[string]string{
 	"wrong-model-rooms":       "a-model-without-rooms",
 }
 
-// ClaimID returns the former ID of a scenario's claim, or "" if the claim was not renamed.
-func ClaimID(scenario, id string) string {
+// claimID returns the former ID of a scenario's claim, or "" if the claim was not renamed.
+func claimID(scenario, id string) string {
 	for key, formerID := range claims {
 		if prefix, name, ok := strings.Cut(key, "/"); ok && name == id && strings.HasPrefix(scenario, prefix) {
 			return formerID
@@ -64,5 +64,5 @@ func SameClaim(scenario, a, b string) bool {
 	if a == "" || b == "" {
 		return false
 	}
-	return ClaimID(scenario, a) == b || ClaimID(scenario, b) == a
+	return claimID(scenario, a) == b || claimID(scenario, b) == a
 }
