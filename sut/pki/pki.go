@@ -67,13 +67,10 @@ type Authority struct {
 
 // NewAuthority creates an authority with a key of its own.
 func NewAuthority(name string) (*Authority, error) {
-	return newAuthority(template(name, time.Time{}, authorityLifetime), ECDSA)
-}
-
-func newAuthority(t *x509.Certificate, algorithm Algorithm) (*Authority, error) {
+	t := template(name, time.Time{}, authorityLifetime)
 	t.IsCA, t.MaxPathLenZero = true, true // it signs no other authority
 	t.KeyUsage = x509.KeyUsageCertSign | x509.KeyUsageCRLSign
-	pair, err := sign(t, algorithm, nil)
+	pair, err := sign(t, ECDSA, nil)
 	if err != nil {
 		return nil, fmt.Errorf("create an authority: %w", err)
 	}

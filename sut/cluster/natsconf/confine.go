@@ -106,3 +106,9 @@ func (r removedSettings) notes() (notes []string) {
 	}
 	return notes
 }
+
+// isDuplicateAlias reports whether key is an alias of a setting that the block also has under its canonical name.
+func (s *schema) isDuplicateAlias(settings cluster.Settings, key string) bool {
+	name, _, _ := s.lookUp(key)
+	return name != key && settings[name] != nil
+}

@@ -33,30 +33,20 @@ type Source struct {
 	Credentials string // the file of a user, for accounts in JWTs
 }
 
-// Read is [Source.Read] for a file alone. A setting has the harness's name, such as max_file, and also the
-// name that the file gives it, such as max_file_store. Nodes get the value of the former.
+// Read is [Source.Read] for a file alone.
 func Read(path, account, credentials string) (c *cluster.ServerConfig, notes []string, err error) {
-	written := spellings{}
-	c, notes, err = Source{File: path, Account: account, Credentials: credentials}.read(written)
-	if err == nil {
-		written.addTo(c.Settings, "")
-	}
-	return c, notes, err
+	return Source{File: path, Account: account, Credentials: credentials}.Read()
 }
 
 // Read returns the configuration of a node under test. The notes tell what differs from the source.
 func (s Source) Read() (c *cluster.ServerConfig, notes []string, err error) {
-	return s.read(nil)
-}
-
-func (s Source) read(written spellings) (c *cluster.ServerConfig, notes []string, err error) {
 	scratch, err := os.MkdirTemp("", "natsconf-")
 	if err != nil {
 		return nil, nil, fmt.Errorf("read the configuration: %w", err)
 	}
 	defer func() { _ = os.RemoveAll(scratch) }()
 	r := &reader{Source: s.withExpandedEnv(), copies: fileCopies{dir: scratch, originals: map[string]string{}},
-		tokens: map[string]token{}, removed: removedSettings{}, written: written}
+		tokens: map[string]token{}, removed: removedSettings{}}
 	if err := r.load(); err != nil {
 		return nil, nil, err
 	}
@@ -73,7 +63,6 @@ type reader struct {
 	copies   fileCopies
 	settings cluster.Settings // all of the source
 	tokens   map[string]token // by the paths of the settings
-	written  spellings        // nil if the caller does not want them
 	removed  removedSettings
 	notes    []string
 }

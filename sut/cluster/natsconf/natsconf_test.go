@@ -1,6 +1,7 @@
 package natsconf_test
 
 import (
+	"encoding/json"
 	"errors"
 	"os"
 	"path/filepath"
@@ -235,5 +236,24 @@ func TestRefuses(t *testing.T) {
 	}
 	if _, _, err := natsconf.Read(file(t, "accounts { A { jetstream: enabled } }"), "B", ""); err == nil {
 		t.Error("an account that does not exist is accepted")
+	}
+}
+
+func TestNodesGetASettingOnce(t *testing.T) {
+	got, _ := natsconf.Confine(cluster.Settings{"max_conn": 1, "max_connections": 2})
+	if len(got) != 1 || got["max_connections"] != 2 {
+		t.Errorf("a node gets %v", got)
+	}
+}
+
+func TestReadGivesASettingItsCanonicalName(t *testing.T) {
+	c, _, err := natsconf.Read(file(t, "JetStream { max_file_store: 9 }"), "", "")
+	if err != nil {
+		t.Fatal(err)
+	}
+	got, err := json.Marshal(c.Settings)
+	if want := `"jetstream":{"max_file":9}`; err != nil || !strings.Contains(string(got), want) ||
+		strings.Contains(string(got), "JetStream") {
+		t.Errorf("got %s, %v, want only %s", got, err, want)
 	}
 }

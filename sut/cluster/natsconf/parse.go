@@ -85,9 +85,6 @@ func (r *reader) unwrapBlock(tokens map[string]any, s *schema, path string) clus
 			r.note("%s is left out: nats-server ignores this key unless it is in lower case", joinPath(path, key))
 		default:
 			at := joinPath(path, name)
-			if r.written != nil { // the caller wants the keys as the user spelled them
-				r.written[at] = append(r.written[at], key)
-			}
 			settings[name] = r.mergeAliases(settings[name], r.unwrap(tokens[key], inner, at), at)
 		}
 	}
