@@ -21,7 +21,7 @@ func Select(all []engine.Scenario, words string, full bool) ([]engine.Scenario, 
 	}
 	var selected []engine.Scenario
 	for word := range strings.SplitSeq(words, ",") {
-		found := named(all, CurrentName(strings.TrimSpace(word)))
+		found := named(all, strings.TrimSpace(word))
 		if len(found) == 0 {
 			found = labelled(all, strings.TrimSpace(word), full)
 		}
@@ -94,5 +94,6 @@ var renamed = map[string]string{
 	"sick-disk":    "disk-fault",
 }
 
-// CurrentName returns today's name of a scenario or family. Any other word comes back unchanged.
+// CurrentName returns today's name of a scenario or family that a stored bundle or policy names. Any other word comes
+// back unchanged.
 func CurrentName(name string) string { return cmp.Or(renamed[name], name) }

@@ -22,16 +22,12 @@ FAIL_FAST ?=
 POLICY =
 # Random faults (SCENARIO=random-faults) and the soak.
 FOR ?=
-ALLOW_QUORUM_LOSS ?= $(ANY)
-ONLY_FAULTS ?= $(KEEP)
+ALLOW_QUORUM_LOSS ?=
+ONLY_FAULTS ?=
 N ?= 20
 RUNS ?= 1000
 FUZZTIME ?= 10s
 SUTS ?= membershipd,nats-server@v2.15.3
-
-# Former names.
-$(if $(ANY),$(warning ANY is now called ALLOW_QUORUM_LOSS))
-$(if $(KEEP),$(warning KEEP is now called ONLY_FAULTS))
 
 CHAOS = bin/chaos
 # What is switched on by any word but these.

@@ -14,7 +14,7 @@ benchmark: bin/chaos ## count the known nats-server bugs that an unguided search
 		$(if $(SEED),--seed $(SEED))
 
 mutants: bin/chaos ## plant one bug per build in membershipd and check that the harness finds each (MUTANT=cas-ignored, or workarounds)
-	@$(CHAOS) mutants --out $(OUT)/track-record --copy-table-to $(OUT)/mutants --backend $(BACKEND) \
+	@$(CHAOS) mutants --out $(OUT)/track-record --backend $(BACKEND) \
 		$(if $(MUTANT),--mutant $(MUTANT)) $(if $(SEED),--seed $(SEED))
 
 PAIRS = CGO_ENABLED=0 $(GO_TEST) -trimpath -count=1 -timeout 60m -tags long ./scenarios/internal/run/simulated \

@@ -26,7 +26,6 @@ type benchFlags struct {
 	explore    bool
 	recording  bool
 	runs       int
-	repeats    int
 	atSize     bool
 	sizes      bench.Sizes
 	failover   bool
@@ -109,7 +108,6 @@ a direct connection.
 	fl.BoolVar(&f.recording, "recording", false, "measure the overhead of recording an application's traffic")
 	fl.IntVar(&f.runs, "runs", 200, "number of 'chaos explore' runs on each server, for --simulation and --explore")
 	fl.StringVar(&f.run.Backend, "backend", "auto", "where the clusters run: docker, process or auto")
-	fl.IntVar(&f.repeats, "repeats", 30, "how often to inject each fault")
 	fl.BoolVar(&f.run.JSON, "json", false, "print JSON")
 	for _, other := range []string{"only", "simulation", "explore"} {
 		cmd.MarkFlagsMutuallyExclusive("recording", other)
@@ -143,9 +141,6 @@ func runBench(ctx context.Context, f *benchFlags, out io.Writer) error {
 	}
 	if f.recording {
 		return benchRecording(ctx, f, out)
-	}
-	if len(bench.TimedFaults(f.opts.Only...)) > 0 {
-		return benchFaults(ctx, f, out)
 	}
 	rows, err := bench.Run(ctx, f.opts)
 	if err != nil {

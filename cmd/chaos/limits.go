@@ -30,8 +30,8 @@ var (
 
 // nonEmptyFlags are the flags without which a command checks less. An empty value is an error, because otherwise
 // --policy "$UNSET" in a script would silently skip a check.
-var nonEmptyFlags = []string{"against", "baseline", "binary", "build", "build-of", "explore", "max-age", "plan",
-	"policy", "previous", "regressions", "sign", "statement", "subject"}
+var nonEmptyFlags = []string{"against", "baseline", "build", "build-of", "explore", "max-age", "plan", "policy",
+	"previous", "regressions", "sign", "statement"}
 
 // checkNonEmptyFlags rejects an empty value or a negative duration for any of nonEmptyFlags.
 func checkNonEmptyFlags(flags *pflag.FlagSet) error {

@@ -13,20 +13,19 @@ import (
 
 // listedFault is a fault or an operator action as 'chaos list --faults --json' shows it.
 type listedFault struct {
-	Name        string               `json:"name"`
-	Group       string               `json:"group"`
-	Doc         string               `json:"doc"`
-	Target      faults.Object        `json:"target"`
-	Parameters  []faults.Parameter   `json:"parameters,omitempty"`
-	Needs       []cluster.Capability `json:"needs,omitempty"`
-	FormerNames []string             `json:"former_names,omitempty"`
+	Name       string               `json:"name"`
+	Group      string               `json:"group"`
+	Doc        string               `json:"doc"`
+	Target     faults.Object        `json:"target"`
+	Parameters []faults.Parameter   `json:"parameters,omitempty"`
+	Needs      []cluster.Capability `json:"needs,omitempty"`
 }
 
 func listFaults(out io.Writer, asJSON bool) error {
 	var rows []listedFault
 	for _, d := range faults.Definitions() {
 		rows = append(rows, listedFault{Name: d.Name, Group: d.Group, Doc: d.Doc, Target: cmp.Or(d.On, "nodes"),
-			Parameters: d.Parameters(), Needs: d.Needs(), FormerNames: d.FormerNames()})
+			Parameters: d.Parameters(), Needs: d.Needs()})
 	}
 	if asJSON {
 		return json.NewEncoder(out).Encode(rows)
@@ -38,6 +37,5 @@ func listFaults(out io.Writer, asJSON bool) error {
 			_, _ = fmt.Fprintf(tw, "\t\t  %s\n", p)
 		}
 	}
-	listFormerFaults(tw)
 	return tw.Flush()
 }

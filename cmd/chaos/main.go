@@ -117,7 +117,6 @@ Exit codes: 0 pass, 1 fail, 2 bad input or an invalid proof, 3 inconclusive or n
 	}
 	root.SetFlagErrorFunc(flagError)
 	addCommands(root)
-	addFormerNames(root)
 	buildinfo.AddVersion(root, version)
 	return root
 }

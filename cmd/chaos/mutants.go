@@ -82,7 +82,7 @@ func selectMutants(words string, explore bool) ([]regress.SeededBug, error) {
 
 func listMutants(w io.Writer, all []regress.SeededBug, asJSON bool) error {
 	if asJSON {
-		return printJSON(w, toListedMutants(all))
+		return printJSON(w, all)
 	}
 	tw := tabwriter.NewWriter(w, 0, 2, 2, ' ', 0)
 	for _, m := range all {

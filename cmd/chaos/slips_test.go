@@ -92,7 +92,7 @@ func TestAnEmptyFlagSwitchesNoCheckOff(t *testing.T) {
 		})
 	}
 	for _, line := range []string{"nightly --print-plan --policy=", "nightly --print-plan --plan=",
-		"run --dry-run --regressions=", "run --dry-run --previous=", "run --dry-run --binary=", "explore --against="} {
+		"run --dry-run --regressions=", "run --dry-run --previous=", "explore --against="} {
 		refused("is empty", strings.Fields(line)...)
 	}
 	refused("negative", "admit", "--max-age=-1h")

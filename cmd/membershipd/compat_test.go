@@ -4,22 +4,10 @@ import (
 	"bytes"
 	"strings"
 	"testing"
-
-	"github.com/spf13/cobra"
-	"github.com/spf13/pflag"
-
-	"github.com/unibus/unibus/cmd/internal/surface"
 )
 
-// TestReleasesKeepWorking requires every command, flag and variable that a release had.
-func TestReleasesKeepWorking(t *testing.T) {
-	root := newRoot(noEnv)
-	showTypes(root)
-	have := surface.Commands(root)
-	for _, name := range knownVariables() {
-		have = append(have, "variable serve "+name)
-	}
-	// A variable is read if the command answers to it as it does to the flag.
+// A command reads a variable if it responds to the variable as it does to the flag.
+func TestClientCommandsReadTheirVariables(t *testing.T) {
 	key := keyFile(t, 0o600)
 	for flag, args := range map[string]string{
 		"server": "--nkey-file " + key, "nkey-file": "",
@@ -33,26 +21,9 @@ func TestReleasesKeepWorking(t *testing.T) {
 		}
 		name := variableOf(flag)
 		read := stderrOf(t, "status "+args, name+"="+value) == stderrOf(t, "status "+args+" --"+flag+" "+value)
-		if read && (environment{name: value}).check() == nil {
-			have = append(have, "variable status "+name)
+		if err := (environment{name: value}).check(); !read || err != nil {
+			t.Errorf("%s: read by status: %t, checked by serve: %v", name, read, err)
 		}
-	}
-	for _, release := range []string{"5da7d72", "a09a63c", "6e58a22c", "f3fc52bb", "cb3bef2b", "531ec4e2", "77cd8d2a"} {
-		missing, err := surface.Missing("testdata/"+release+"/commands.txt", have)
-		if err != nil {
-			t.Fatal(err)
-		}
-		for _, line := range missing {
-			t.Errorf("release %s had this, which is gone or has changed: %s", release, line)
-		}
-	}
-}
-
-// showTypes makes the help of each flag name its type, instead of a word such as "file".
-func showTypes(c *cobra.Command) {
-	c.LocalFlags().VisitAll(func(f *pflag.Flag) { f.Usage = "" })
-	for _, sub := range c.Commands() {
-		showTypes(sub)
 	}
 }
 

@@ -1,13 +1,11 @@
 package bench
 
 import (
-	"strings"
 	"testing"
 	"time"
 
 	"github.com/nats-io/nats.go"
 
-	"github.com/unibus/unibus/faults"
 	"github.com/unibus/unibus/sut/cluster"
 	"github.com/unibus/unibus/sut/cluster/process"
 	"github.com/unibus/unibus/sut/cluster/program"
@@ -31,20 +29,6 @@ func options(t *testing.T) Options {
 		t.Fatal(err)
 	}
 	return o
-}
-
-func TestFaultTimes(t *testing.T) {
-	for _, name := range TimedFaults("faults") {
-		if d, ok := faults.Lookup(name); !ok || d.New == nil || d.MinVictims > cluster.DefaultSize {
-			t.Errorf("%s cannot be injected", name)
-		}
-	}
-	o := options(t)
-	o.Only = []string{"fault-clock-back", "fault-cut-routes"}
-	rows, err := FaultTimes(t.Context(), o, 4)
-	if err != nil || len(rows) != 2 || !strings.HasPrefix(rows[0].Figure, "NOT RUN") || rows[1].Spread.N != 4 {
-		t.Errorf("got %+v, %v", rows, err)
-	}
 }
 
 // Servers report refused messages asynchronously. A load must not count them.

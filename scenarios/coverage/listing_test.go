@@ -12,7 +12,7 @@ import (
 func TestListHasEveryWorkloadAndOption(t *testing.T) {
 	rest := coverage.Workloads()
 	for _, d := range load.All() {
-		wants := []string{d.Name, d.Former, d.Summary(), d.Target()}
+		wants := []string{d.Name, d.Summary(), d.Target()}
 		for _, o := range d.Options() {
 			wants = append(wants, o.Key, o.String())
 		}

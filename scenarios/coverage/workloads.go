@@ -11,11 +11,7 @@ import (
 func Workloads() string {
 	var b strings.Builder
 	for _, d := range load.All() {
-		name := d.Name
-		if d.Former != "" {
-			name += " (or " + d.Former + ")"
-		}
-		fmt.Fprintf(&b, "%s\n  %s\n", name, d.Summary())
+		fmt.Fprintf(&b, "%s\n  %s\n", d.Name, d.Summary())
 		if d.To != load.ToNothing {
 			fmt.Fprintf(&b, "    %-12s %s\n", "to", d.Target())
 		}

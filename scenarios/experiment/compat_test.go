@@ -123,3 +123,19 @@ func TestReleasedInputIsTaken(t *testing.T) {
 		}
 	}
 }
+
+func TestFormerFaultsInExperiments(t *testing.T) {
+	file := filepath.Join(t.TempDir(), "chaos.yaml")
+	const content = "faults: [{fault: lossy}, {fault: lossy}]\nrandom: {for: 10s, faults: [split, kill]}\n"
+	if err := os.WriteFile(file, []byte(content), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	x, err := experiment.Read(file)
+	if err != nil {
+		t.Fatal(err)
+	}
+	notes := []string{"the fault lossy is now called packet-loss", "the fault split is now called partition"}
+	if x.Faults[1].Fault != "packet-loss" || x.Random.Faults[0] != "partition" || !slices.Equal(x.Notes(), notes) {
+		t.Errorf("got %+v and %+v, with the notes %q", x.Faults, x.Random, x.Notes())
+	}
+}

@@ -149,7 +149,6 @@ func TestKindsAreNotCompared(t *testing.T) {
 		"scenarios/runner/runner.go":                  {1, "only the daemon is built from source"},
 		"scenarios/runner/report.go":                  {2, "a command leaves out the default of --sut"},
 		"scenarios/trackrecord/published.go":          {1, "only a clone can build the daemon"},
-		"cmd/chaos/compat.go":                         {2, "a former flag named the daemon's file"},
 	})
 }
 

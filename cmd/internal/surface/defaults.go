@@ -1,3 +1,6 @@
+// Package surface keeps flag defaults from changing by accident, which would alter the behaviour of users' scripts.
+// Each release records its defaults in a file. Tests compare the current defaults with those files, and accept only the
+// changes that are listed as intended.
 package surface
 
 import (
@@ -13,10 +16,6 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 )
-
-// This file keeps flag defaults from changing by accident, which would alter the behaviour of users' scripts. Each
-// release records its defaults in a file. Tests compare the current defaults with those files, and accept only the
-// changes that are listed as intended.
 
 const (
 	defaultsFile = "defaults.txt"         // in each release's directory: FLAG = "VALUE"
@@ -84,8 +83,7 @@ func (d Defaults) Check(dir string) error {
 	return errors.Join(errs...)
 }
 
-// changes returns a line for each default that differs from a release recorded in dir. It ignores removed flags,
-// which [Missing] finds.
+// changes returns a line for each default that differs from a release recorded in dir. It ignores removed flags.
 func (d Defaults) changes(dir string) (changes []string, err error) {
 	records, _ := filepath.Glob(filepath.Join(dir, "*", defaultsFile)) // a bad pattern finds none
 	if len(records) == 0 {
@@ -104,4 +102,15 @@ func (d Defaults) changes(dir string) (changes []string, err error) {
 		}
 	}
 	return changes, nil
+}
+
+// readLines returns the trimmed lines of a file, without comments and empty lines.
+func readLines(file string) (lines []string, err error) {
+	b, err := os.ReadFile(file)
+	for line := range strings.Lines(string(b)) {
+		if line, _, _ = strings.Cut(line, "#"); strings.TrimSpace(line) != "" {
+			lines = append(lines, strings.TrimSpace(line))
+		}
+	}
+	return lines, err
 }

@@ -1,8 +1,7 @@
 package faults
 
-import "slices"
-
-// formerNames maps a fault's current name to its names in earlier releases.
+// formerNames maps a fault's current name to the names that it has in older chaos.yaml files and findings. [Lookup]
+// accepts these names.
 var formerNames = map[string][]string{
 	"corrupt-packets":   {"corrupt"},
 	"cut-links":         {"sever"},
@@ -18,6 +17,3 @@ var formerNames = map[string][]string{
 	"reorder-packets":   {"reorder"},
 	"reset-connections": {"reset"},
 }
-
-// FormerNames lists what earlier releases called the fault. [Lookup] accepts these names too.
-func (d Definition) FormerNames() []string { return slices.Clone(formerNames[d.Name]) }
