@@ -63,7 +63,6 @@ archives:
       - { src: sut/deploy/cluster/membershipd.service, dst: cluster, strip_parent: true }
       - { src: "sut/deploy/cluster/membershipd-backup.*", dst: cluster, strip_parent: true }
       - { src: sut/deploy/alerts/unibus.rules.yml, dst: monitoring, strip_parent: true }
-      - { src: sut/deploy/alerts/former-names/unibus.rules.yml, dst: monitoring/former-names, strip_parent: true }
       - { src: sut/deploy/grafana/unibus.json, dst: monitoring, strip_parent: true }
   - id: chaos
     ids: [chaos]
@@ -101,8 +100,6 @@ nfpms:
       - { src: "docs/*", dst: /usr/share/doc/membershipd/docs/ }
       - { src: SECURITY.md, dst: /usr/share/doc/membershipd/SECURITY.md }
       - { src: sut/deploy/alerts/unibus.rules.yml, dst: /usr/share/doc/membershipd/unibus.rules.yml }
-      - src: sut/deploy/alerts/former-names/unibus.rules.yml
-        dst: /usr/share/doc/membershipd/former-names/unibus.rules.yml
       - { src: sut/deploy/grafana/unibus.json, dst: /usr/share/doc/membershipd/grafana.json }
       - { src: LICENSE, dst: /usr/share/doc/membershipd/copyright }
       - { src: bin/licenses/membershipd.txt, dst: /usr/share/doc/membershipd/THIRD-PARTY-LICENSES.txt }

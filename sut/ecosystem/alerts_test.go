@@ -39,12 +39,7 @@ type rule struct {
 
 func readRules(t *testing.T) []rule {
 	t.Helper()
-	return readRuleFile(t, rulesFile)
-}
-
-func readRuleFile(t *testing.T, path string) []rule {
-	t.Helper()
-	b, err := os.ReadFile(path)
+	b, err := os.ReadFile(rulesFile)
 	if err != nil {
 		t.Fatal(err)
 	}

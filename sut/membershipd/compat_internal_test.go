@@ -4,8 +4,6 @@ import (
 	"bytes"
 	"errors"
 	"log/slog"
-	"net/http"
-	"net/http/httptest"
 	"strings"
 	"testing"
 )
@@ -44,23 +42,5 @@ func TestOnDamageSetsThePolicy(t *testing.T) {
 		case d.store.guard.Status().Policy != tc.want:
 			t.Errorf("%+v: the policy is %q", tc, d.store.guard.Status().Policy)
 		}
-	}
-}
-
-func TestServezIsReadyz(t *testing.T) {
-	d, log, err := unstarted(t, func(*Config) {})
-	if err != nil {
-		t.Fatal(err)
-	}
-	routes := (&endpoints{eval: d.evaluator.Evaluator, metrics: http.NotFoundHandler(), log: d.log}).routes()
-	for _, path := range []string{"/readyz", "/servez", "/servez"} {
-		w := httptest.NewRecorder()
-		routes.ServeHTTP(w, httptest.NewRequestWithContext(t.Context(), http.MethodGet, path, nil))
-		if w.Code != http.StatusServiceUnavailable {
-			t.Errorf("%s of a node that does not run: %d", path, w.Code)
-		}
-	}
-	if n := strings.Count(log.String(), "now called /readyz"); n != 1 {
-		t.Errorf("the log names the new route %d times", n)
 	}
 }

@@ -5,11 +5,9 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"log/slog"
 	"net"
 	"net/http"
 	"strings"
-	"sync"
 	"time"
 
 	"github.com/unibus/unibus/sut/membershipd/health"
@@ -52,7 +50,6 @@ type endpoints struct {
 	eval    *monitor.Evaluator
 	status  func() health.Status
 	metrics http.Handler
-	log     *slog.Logger
 }
 
 // routes are the endpoints, each for one purpose:
@@ -64,7 +61,6 @@ func (e *endpoints) routes() http.Handler {
 	mux := http.NewServeMux()
 	mux.HandleFunc("GET /livez", func(w http.ResponseWriter, _ *http.Request) { text(w, http.StatusOK, "ok") })
 	mux.HandleFunc("GET /readyz", e.serveTraffic)
-	mux.HandleFunc("GET /servez", e.servez())
 	mux.HandleFunc("GET /healthz", e.serveHealth)
 	mux.HandleFunc("GET /statusz", e.serveStatus)
 	mux.Handle("GET /metrics", e.metrics)
@@ -86,15 +82,6 @@ func (e *endpoints) serveHealth(w http.ResponseWriter, _ *http.Request) {
 func (e *endpoints) serveTraffic(w http.ResponseWriter, _ *http.Request) {
 	ok, reasons := e.eval.Traffic()
 	answerProbe(w, ok, reasons)
-}
-
-// servez answers at the former name of /readyz.
-func (e *endpoints) servez() http.HandlerFunc {
-	warn := sync.OnceFunc(func() { e.log.Warn("/servez is now called /readyz") })
-	return func(w http.ResponseWriter, r *http.Request) {
-		warn()
-		e.serveTraffic(w, r)
-	}
 }
 
 func answerProbe(w http.ResponseWriter, ok bool, reasons []string) {

@@ -122,7 +122,7 @@ func (n *node) load(context.Context) (err error) {
 func (n *node) serveHTTP(ctx context.Context) error {
 	n.reporter = &reporter{cfg: n.cfg, started: n.startedAt, eval: n.evaluator, store: n.store, access: n.access,
 		tls: n.tls, build: n.build, running: n.running.Load}
-	e := &endpoints{eval: n.evaluator.Evaluator, status: n.reporter.status, log: n.log,
+	e := &endpoints{eval: n.evaluator.Evaluator, status: n.reporter.status,
 		metrics: n.metrics.Handler(n.reporter.metricSources())}
 	stop, err := listenHTTP(ctx, n.cfg.HTTPListen, e.routes(), n.sup.Fail)
 	if err != nil {

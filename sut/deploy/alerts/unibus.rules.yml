@@ -3,7 +3,6 @@
 # Scrape /metrics of all nodes of a cluster with one job whose name begins with "unibus". A second
 # cluster needs a second job. The annotation "summary" says what is wrong, "runbook" what to do.
 # The manual's page docs/troubleshoot.md has, or links to, each section that a runbook quotes.
-# If your routes and silences use the names of release 0.1.0, load the file in former-names/ instead.
 groups:
   - name: unibus-cluster
     rules:

@@ -84,7 +84,7 @@ func (c *nodeCollector) Describe(ch chan<- *prometheus.Desc) {
 		descWantReplicas, descCurrent, descLag, descBytes, descMaxBytes, descPeerSeen, descClockAhead, descProbeAge,
 		descHealthCheckAge, descDegraded, descRoutes, descConnections, descProbeFailed, descUsers, descQuarantined,
 		descUsersAge, descUsersLoaded, descApplied, descSessions, descEnforce, descSessionsClosed, descRewinds,
-		descWorkaround, descActions, descVerifiedBytes, descVerifySeconds, descDamaged, descRepaired, descRebuilt, descLost,
+		descWorkaround, descActions, descVerifiedBytes, descVerifySeconds, descDamaged, descRepaired, descLost,
 		descBackup,
 	} {
 		ch <- d
@@ -146,7 +146,6 @@ func (c *nodeCollector) Collect(ch chan<- prometheus.Metric) {
 	set(descVerifySeconds, status.Store.AuditSeconds)
 	set(descDamaged, boolValue(len(status.Store.Damaged) > 0))
 	set(descRepaired, float64(len(status.Store.Repaired)))
-	set(descRebuilt, float64(len(status.Store.Repaired))) // a deprecated alias
 	set(descLost, float64(len(status.Store.Lost)))
 	if at := counts.LastBackup; at != nil {
 		set(descBackup, float64(at.Unix()))
@@ -160,5 +159,3 @@ func (c *nodeCollector) Collect(ch chan<- prometheus.Metric) {
 	set(descConnections, float64(counts.Clients))
 	ch <- prometheus.MustNewConstMetric(descProbeFailed, prometheus.CounterValue, float64(counts.ProbeFailures))
 }
-
-var descRebuilt = gauge("store_rebuilt", "Deprecated alias of unibus_store_repaired.")
