@@ -2,12 +2,13 @@ package spelling
 
 import (
 	"bytes"
-	"encoding/binary"
 	"errors"
 	"fmt"
 	"io"
 	"os"
-	"unicode/utf16"
+
+	"golang.org/x/text/encoding/unicode"
+	"golang.org/x/text/transform"
 )
 
 // ReadFile is like [Read], but reads the file at path. Every error names the file.
@@ -32,8 +33,8 @@ func ReadFile(path string, limit int64) ([]byte, error) {
 	return text, nil
 }
 
-// Read reads text and normalizes it: it converts UTF-16 to UTF-8, removes a byte-order mark, and converts line endings
-// to "\n". It rejects binary data, and input of more than limit bytes.
+// Read reads text and normalizes it: it converts UTF-16 with a byte-order mark to UTF-8, removes the mark, and converts
+// line endings to "\n". It rejects binary data, and input of more than limit bytes.
 func Read(r io.Reader, limit int64) ([]byte, error) {
 	text, err := io.ReadAll(io.LimitReader(r, limit+1))
 	if err != nil {
@@ -42,10 +43,8 @@ func Read(r io.Reader, limit int64) ([]byte, error) {
 	if int64(len(text)) > limit {
 		return nil, tooLarge(limit)
 	}
-	if order := utf16Order(text); order != nil {
-		if text, err = fromUTF16(text, order); err != nil {
-			return nil, err
-		}
+	if text, _, err = transform.Bytes(unicode.BOMOverride(transform.Nop), text); err != nil {
+		return nil, err
 	}
 	if bytes.IndexByte(text, 0) >= 0 {
 		return nil, errors.New("not a text file: it has NUL bytes; save it as UTF-8")
@@ -62,29 +61,4 @@ func tooLarge(limit int64) error {
 		return fmt.Errorf("larger than the limit of %d MiB", limit>>20)
 	}
 	return fmt.Errorf("larger than the limit of %d bytes", limit)
-}
-
-// utf16Order returns the byte order of UTF-16 text, which it recognises by a byte-order mark or by a first character
-// in the ASCII range. It returns nil for other text.
-func utf16Order(text []byte) binary.ByteOrder {
-	if len(text) < 2 {
-		return nil
-	}
-	for _, order := range []binary.ByteOrder{binary.LittleEndian, binary.BigEndian} {
-		if first := order.Uint16(text); first == 0xfeff || first > 0 && first < 0x80 {
-			return order
-		}
-	}
-	return nil
-}
-
-func fromUTF16(text []byte, order binary.ByteOrder) ([]byte, error) {
-	if len(text)%2 != 0 {
-		return nil, errors.New("the UTF-16 text ends within a character; save it as UTF-8")
-	}
-	units := make([]uint16, len(text)/2)
-	for i := range units {
-		units[i] = order.Uint16(text[2*i:])
-	}
-	return []byte(string(utf16.Decode(units))), nil
 }
