@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/unibus/unibus/scenarios/regress"
+	"github.com/unibus/unibus/sut/base/durable"
 )
 
 // The track record shows which bugs the harness catches. This file keeps its output compatible with earlier releases: a
@@ -36,8 +37,8 @@ func writeMutants(dir string, rows []mutantRow) error {
 	if err != nil {
 		return fmt.Errorf("encode the table: %w", err)
 	}
-	return errors.Join(replaceFile(filepath.Join(dir, "mutants.json"), append(b, '\n')),
-		replaceFile(filepath.Join(dir, "mutants.md"), []byte(mutantTable(rows))))
+	return errors.Join(durable.ReplaceShared(filepath.Join(dir, "mutants.json"), append(b, '\n')),
+		durable.ReplaceShared(filepath.Join(dir, "mutants.md"), []byte(mutantTable(rows))))
 }
 
 // mutantTable formats the results as a Markdown table.

@@ -15,6 +15,7 @@ import (
 	"github.com/unibus/unibus/reports"
 	"github.com/unibus/unibus/scenarios/regress"
 	"github.com/unibus/unibus/scenarios/runner"
+	"github.com/unibus/unibus/sut/base/durable"
 )
 
 // The files of the track record.
@@ -192,19 +193,8 @@ func (t trackTable) write(dir string) error {
 	if err != nil {
 		return fmt.Errorf("encode the table: %w", err)
 	}
-	return errors.Join(replaceFile(filepath.Join(dir, trackJSON), append(b, '\n')),
-		replaceFile(filepath.Join(dir, trackMarkdown), []byte(t.document())))
-}
-
-func replaceFile(path string, content []byte) error {
-	tmp := path + ".new"
-	if err := os.WriteFile(tmp, content, 0o644); err != nil {
-		return fmt.Errorf("write the table: %w", err)
-	}
-	if err := os.Rename(tmp, path); err != nil {
-		return fmt.Errorf("write the table: %w", err)
-	}
-	return nil
+	return errors.Join(durable.ReplaceShared(filepath.Join(dir, trackJSON), append(b, '\n')),
+		durable.ReplaceShared(filepath.Join(dir, trackMarkdown), []byte(t.document())))
 }
 
 func (t trackTable) document() string {

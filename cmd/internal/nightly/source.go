@@ -7,6 +7,8 @@ import (
 	"fmt"
 	"io/fs"
 	"os"
+
+	"github.com/unibus/unibus/sut/base/durable"
 )
 
 const (
@@ -24,7 +26,7 @@ func SaveSource(path, build string, tree fs.FS) error {
 	if err := errors.Join(w.SetComment(build), w.AddFS(tree), w.Close()); err != nil {
 		return err
 	}
-	return replaceFile(path, archive.Bytes())
+	return durable.ReplaceShared(path, archive.Bytes())
 }
 
 // UnpackSource extracts the archive at path into the empty directory dir. It reports false if the archive is

@@ -48,6 +48,24 @@ func Replace(path string, content []byte) error {
 	return SyncDir(filepath.Dir(path))
 }
 
+// ReplaceShared is like [Replace], but for a report in an output folder. Other users may read the file, as far as the
+// umask allows. A failure to sync the directory is ignored, because Windows and some shared folders cannot sync one.
+func ReplaceShared(path string, content []byte) error {
+	f, err := os.OpenFile(path+".new", os.O_CREATE|os.O_TRUNC|os.O_WRONLY, 0o644)
+	if err != nil {
+		return err
+	}
+	_, err = f.Write(content)
+	if err := errors.Join(err, f.Sync(), f.Close()); err != nil {
+		return err
+	}
+	if err := os.Rename(f.Name(), path); err != nil {
+		return err
+	}
+	_ = SyncDir(filepath.Dir(path))
+	return nil
+}
+
 // MkdirAll creates a directory and those above it, and syncs the entry of each. It does so for a last one
 // that exists, too: the process that created it may have died before the sync.
 func MkdirAll(path string) error {

@@ -17,6 +17,8 @@ func TestWritesAreDurable(t *testing.T) {
 		record(func() error { return durable.Create(file, []byte("first")) }).WantDurable()
 		record(func() error { return durable.Replace(file, []byte("second")) }).WantDurable().
 			WantOrder("rename * a/b/file")
+		record(func() error { return durable.ReplaceShared(file, []byte("third")) }).WantDurable().
+			WantOrder("rename * a/b/file")
 		record(func() error { return durable.Rewrite(root, time.Time{}) }).WantDurable()
 		record(func() error { return durable.MkdirAll(filepath.Join(root, "c", "d")) }).WantDurable()
 		// The process that created the directory may have died before its sync.
