@@ -30,8 +30,6 @@ type mutantRow struct {
 	Scenario string `json:"scenario"`
 	regress.Finding
 
-	Showing regress.Outcome `json:"showing"` // the former name of outcome
-
 	Caught  bool    `json:"caught"` // for the clean build: it passed
 	Seed    uint64  `json:"seed"`
 	Seconds float64 `json:"seconds"` // from the first start of the cluster to the end of the scenario
@@ -103,7 +101,7 @@ func (m *mutantRun) one(ctx context.Context, job regress.SeededBug) error {
 	if without, is := workaroundMutant(job.Name); is {
 		row.Finding = checkWorkaroundMutant(without, p)
 	}
-	row.Showing, row.Caught = row.Outcome, row.Outcome == regress.Reproduced
+	row.Caught = row.Outcome == regress.Reproduced
 	if job.Name == cleanBuild {
 		row.Caught = row.Outcome == regress.Clean
 	}

@@ -55,8 +55,6 @@ type trackRow struct {
 	Shown   int    `json:"shown"` // in how many of them
 	regress.Finding
 
-	Showing regress.Outcome `json:"showing"` // the former name of outcome
-
 	Seed     uint64         `json:"seed"` // of the run that the row describes
 	Date     time.Time      `json:"date"`
 	Seconds  float64        `json:"seconds"`
@@ -69,8 +67,6 @@ type trackControl struct {
 	Runs    int    `json:"runs,omitempty"`
 	Alike   int    `json:"alike,omitempty"` // how many of them had the outcome
 	regress.Finding
-
-	Showing regress.Outcome `json:"showing"` // the former name of outcome
 
 	Seed    uint64    `json:"seed"` // of the run that the control describes
 	Date    time.Time `json:"date"`
@@ -125,10 +121,12 @@ func readTrack(dir string) (trackTable, error) {
 	if err == nil && t.Format != trackFormat {
 		err = fmt.Errorf("its format is %q, not %q", t.Format, trackFormat)
 	}
+	if err == nil {
+		err = t.readShowing(b)
+	}
 	if err != nil {
 		return t, fmt.Errorf("read the earlier table: %w", err)
 	}
-	t.fillBothNames()
 	return t, nil
 }
 
@@ -188,7 +186,6 @@ func mergeControls(old, now []trackControl) []trackControl {
 
 // write puts both files in place, each in one step.
 func (t trackTable) write(dir string) error {
-	t.fillBothNames()
 	b, err := json.MarshalIndent(t, "", "  ")
 	if err != nil {
 		return fmt.Errorf("encode the table: %w", err)

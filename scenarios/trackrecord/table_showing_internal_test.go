@@ -27,7 +27,7 @@ func TestFormerTables(t *testing.T) {
 	}
 	for file, wants := range map[string][]string{
 		trackMarkdown:  {"**reproduced** (1 of 1 runs)", "v2.10.24: clean"},
-		trackJSON:      {`"outcome": "reproduced"`, `"showing": "not reproduced"`},
+		trackJSON:      {`"outcome": "reproduced"`, `"outcome": "not reproduced"`},
 		"mutants.json": {`"bug": "cas-ignored"`, `"caught": false`},
 		"mutants.md":   {"| a | **not caught**: why |"},
 	} {

@@ -1,35 +1,14 @@
 package trackrecord
 
 import (
-	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"path/filepath"
 	"strings"
 
-	"github.com/unibus/unibus/scenarios/regress"
 	"github.com/unibus/unibus/sut/base/durable"
 )
-
-// The track record shows which bugs the harness catches. This file keeps its output compatible with earlier releases: a
-// field's former name, and the separate table of seeded bugs (mutants), which are put into the daemon on purpose.
-
-// fillBothNames sets Outcome and its former name, Showing, to the same value in every row and control. Older tables
-// have only one of the two.
-func (t trackTable) fillBothNames() {
-	fill := func(outcome, showing *regress.Outcome) {
-		*outcome = cmp.Or(*outcome, *showing)
-		*showing = *outcome
-	}
-	for i := range t.Rows {
-		r := &t.Rows[i]
-		fill(&r.Outcome, &r.Showing)
-		for j := range r.Controls {
-			fill(&r.Controls[j].Outcome, &r.Controls[j].Showing)
-		}
-	}
-}
 
 // writeMutants writes the results of one run of the seeded bugs to mutants.json and mutants.md in dir.
 func writeMutants(dir string, rows []mutantRow) error {
