@@ -3,6 +3,7 @@ package main
 import (
 	"cmp"
 	"fmt"
+	"log/slog"
 	"maps"
 	"regexp"
 	"slices"
@@ -85,4 +86,19 @@ func fillFromEnv(flags *pflag.FlagSet, getenv func(string) string) error {
 		}
 	})
 	return err
+}
+
+// clientTLSFlags are the TLS flags of the client commands. "serve" does not read their environment variables, but
+// allows them to be set.
+var clientTLSFlags = []string{"ca", "cert", "key"}
+
+// warnAboutClientVariables logs a warning for each client TLS variable that is set, since an operator could
+// mistake it for the node's TLS configuration.
+func warnAboutClientVariables(log *slog.Logger, getenv func(string) string) {
+	for _, flag := range clientTLSFlags {
+		if getenv(variableOf(flag)) != "" {
+			log.Warn(fmt.Sprintf("%s is for the other commands and has no effect on this node, which reads %s",
+				variableOf(flag), variableOf("tls-"+flag)))
+		}
+	}
 }

@@ -232,7 +232,7 @@ func addServeFlags(c *cobra.Command, cfg *membershipd.Config, f *serveFlags) {
 	fl.StringVar(&f.logLevel, "log-level", "info", "debug, info, warn or error")
 	fl.StringVar(&f.logFormat, "log-format", "text", "text or json")
 	addServerFlags(fl, cfg)
-	addFormerServeFlags(fl, cfg)
+	addOnDamageFlag(fl, cfg)
 }
 
 func (f *serveFlags) apply(cfg *membershipd.Config, logs io.Writer) (err error) {

@@ -18,7 +18,7 @@ func TestScriptsPassShellcheck(t *testing.T) {
 	if _, err := exec.LookPath("shellcheck"); err != nil {
 		t.Skip("shellcheck is not installed")
 	}
-	args := append([]string{"-x", "lib.bash", "compat.sh", "keep-access.sh"}, scripts...)
+	args := append([]string{"-x", "lib.bash", "old-unit.sh", "keep-access.sh"}, scripts...)
 	out, err := exec.CommandContext(t.Context(), "shellcheck", args...).CombinedOutput()
 	if err != nil {
 		t.Errorf("%v\n%s", err, out)

@@ -29,8 +29,8 @@ need() {
 # shellcheck disable=SC2034 # the scripts use them
 readonly service=membershipd.service prefix=/opt/unibus config=/etc/unibus state=/var/lib/unibus
 readonly loopback_env=$config/loopback-only.env # exists while a restore keeps the node on loopback
-# shellcheck source=compat.sh
-source "$(dirname "${BASH_SOURCE[0]}")/compat.sh"
+# shellcheck source=old-unit.sh
+source "$(dirname "${BASH_SOURCE[0]}")/old-unit.sh"
 
 # SETTING holds the settings of nodes.env. The other arrays have one entry per node.
 declare -A SETTING=()

@@ -63,16 +63,16 @@ func TestOnlyTakeDownStopsNodes(t *testing.T) {
 	}
 	// drop_other_unit stops a daemon only after use_new_unit. Of its callers in deploy-cluster.sh,
 	// install refuses hosts that run, and the other two prepare a node in take_down.
-	const want = `compat.sh: use_new_unit
-compat.sh: use_new_unit() { say "unit=$service secrets=$config/secrets"; }
-compat.sh: if test -e $units/$service; then systemctl disable --quiet --now $service; fi
-compat.sh: systemctl disable --quiet --now $old_service
-deploy-cluster.sh: use_new_unit
+	const want = `deploy-cluster.sh: use_new_unit
 deploy-cluster.sh: use_new_unit
 deploy-cluster.sh: use_new_unit
 lib.bash: on_each take_down_one "$@"
 lib.bash: take_down_one() {
-lib.bash: say "systemctl $verb \$unit"`
+lib.bash: say "systemctl $verb \$unit"
+old-unit.sh: use_new_unit
+old-unit.sh: use_new_unit() { say "unit=$service secrets=$config/secrets"; }
+old-unit.sh: if test -e $units/$service; then systemctl disable --quiet --now $service; fi
+old-unit.sh: systemctl disable --quiet --now $old_service`
 	if got := strings.Join(found, "\n"); got != want {
 		t.Errorf("only take_down may stop a daemon, and these lines do:\n%s", got)
 	}

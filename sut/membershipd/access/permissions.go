@@ -298,3 +298,13 @@ func SystemPermissions(key string) Permissions {
 		SubscribeAllow: []string{InboxByKey(key) + ".>", "$SYS.ACCOUNT.>", "$SYS.SERVER.>", "$JS.EVENT.>"},
 	}
 }
+
+// displayed returns a role as the API shows it. Programs written against 0.5.0 expect the admin role to have three
+// explicit limits. The real role sets none, so that a node's configuration can raise them.
+func displayed(r Role) Role {
+	if r.Name == RoleAdmin {
+		r.Limits = defaultLimits
+		r.Limits.Payload = 0 // leaves the three: connections, subscriptions and pending bytes
+	}
+	return r
+}

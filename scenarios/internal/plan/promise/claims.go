@@ -241,7 +241,7 @@ func (c *claimBuilder) addReplicaClaims(encrypted bool) {
 			"report is compared.")
 	}
 	// The deploy gate derives the claims of a stored run again, and must get the claims that the run made.
-	// Histories up to release 0.4.0, which lack the flag AllFiles, therefore follow the older rules in compat.go.
+	// Histories up to release 0.4.0, which lack the flag AllFiles, therefore follow the older rules in history_v04.go.
 	allFiles := slices.ContainsFunc(c.all, func(s *stream) bool {
 		use := c.finalDescription(s).last.Use
 		return use != nil && use.AllFiles

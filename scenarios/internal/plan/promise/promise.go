@@ -14,7 +14,7 @@
 //     support a claim, it reports that part as not checked, with the reason.
 //
 // Claims are derived again when a stored run is verified, and must then equal those that the run
-// made. A new claim must therefore depend on something that older histories lack; see compat.go.
+// made. A new claim must therefore depend on something that older histories lack; see history_v04.go.
 //
 // A copy is a mirror or a stream with sources, and its origins are the streams that it copies from.
 // A stream's target is its name in the history, which includes the account or the JetStream domain

@@ -2,7 +2,6 @@ package main
 
 import (
 	"fmt"
-	"log/slog"
 
 	"github.com/spf13/pflag"
 
@@ -11,8 +10,10 @@ import (
 
 const onDamage, onCorruption = "on-damage", "on-corruption"
 
-// addFormerServeFlags adds the hidden flags that earlier releases had.
-func addFormerServeFlags(fl *pflag.FlagSet, cfg *membershipd.Config) {
+// addOnDamageFlag adds the setting that release 0.1.0 told operators to store on their hosts as UNIBUS_ON_DAMAGE.
+// "serve" derives its variables from its flags and refuses unknown ones, so without the flag such a host would not
+// start.
+func addOnDamageFlag(fl *pflag.FlagSet, cfg *membershipd.Config) {
 	fl.StringVar(&cfg.OnDamage, onDamage, "", "the former name of --"+onCorruption)
 	fl.Lookup(onDamage).Hidden = true
 }
@@ -32,19 +33,4 @@ func fillServeFromEnv(fl *pflag.FlagSet, getenv func(string) string) error {
 			onCorruption)
 	}
 	return err
-}
-
-// clientTLSFlags are the TLS flags of the client commands. "serve" does not read their environment variables, but
-// allows them to be set.
-var clientTLSFlags = []string{"ca", "cert", "key"}
-
-// warnAboutClientVariables logs a warning for each client TLS variable that is set, since an operator could
-// mistake it for the node's TLS configuration.
-func warnAboutClientVariables(log *slog.Logger, getenv func(string) string) {
-	for _, flag := range clientTLSFlags {
-		if getenv(variableOf(flag)) != "" {
-			log.Warn(fmt.Sprintf("%s is for the other commands and has no effect on this node, which reads %s",
-				variableOf(flag), variableOf("tls-"+flag)))
-		}
-	}
 }

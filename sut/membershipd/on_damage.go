@@ -7,7 +7,7 @@ import (
 	"github.com/unibus/unibus/sut/membershipd/repair"
 )
 
-// This file keeps names from earlier releases working.
+// This file reads --on-damage, which hosts installed with release 0.1.0 may have stored as UNIBUS_ON_DAMAGE.
 
 // Values of Config.OnDamage, which are the former names of the policies in package repair.
 const (

@@ -6,8 +6,7 @@ import (
 	"slices"
 )
 
-// This file keeps roles compatible with earlier releases. It loads roles that they stored but that would now be
-// rejected, and displays the built-in roles as their clients expect.
+// This file loads roles that earlier releases stored but that would now be rejected.
 //
 // The Index is a node's in-memory copy of the users and roles, and is saved to disk as a snapshot. A record that it
 // rejects is "quarantined": it has no effect, and is reported to administrators.
@@ -82,14 +81,4 @@ func (x *Index) ReadRole(r Record) []Effect {
 		return nil
 	}
 	return x.apply(r)
-}
-
-// displayed returns a role as the API shows it. Programs written against 0.5.0 expect the admin role to have three
-// explicit limits. The real role sets none, so that a node's configuration can raise them.
-func displayed(r Role) Role {
-	if r.Name == RoleAdmin {
-		r.Limits = defaultLimits
-		r.Limits.Payload = 0 // leaves the three: connections, subscriptions and pending bytes
-	}
-	return r
 }
