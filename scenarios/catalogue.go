@@ -48,7 +48,8 @@ func All() []engine.Scenario {
 
 		list{selftest.NoopFaults(), selftest.AllFaults(), selftest.FaultVariants()},
 		clock.Scenarios(), nodes.Limits(),
-		list{randomFaults(), Copies(), features.Removals(), features.PriorityGroups(), Placement(), nodes.GracefulStop()},
+		list{randomFaults(), nodes.Copies(), features.Removals(), features.PriorityGroups(), nodes.Placement()},
+		list{nodes.GracefulStop()},
 		list{daemon.ForeignData(), daemon.SeedImport(), operations.RollingUpgrade(false), operations.RollingUpgrade(true)},
 		list{operations.CertRotation(), secrets.Scenario(), restore.Scenario()},
 		list{daemon.ConnectionFlood(), daemon.GreedyClients(), acl.Scenario(), acl.OverWebsockets(), acl.ControlAPI()},
@@ -65,12 +66,3 @@ const Compared = nodes.Compared
 
 // EveryFault is the name of the scenario that goes through the catalogue of faults.
 const EveryFault = selftest.EveryFault
-
-// ClockRunning moves the clock of a leader ahead while it runs.
-func ClockRunning() engine.Scenario { return clock.Running() }
-
-// Copies kills the node that leads streams and a bucket, then the one that leads their copies.
-func Copies() engine.Scenario { return nodes.Copies() }
-
-// Placement creates streams right after the connections of a node broke.
-func Placement() engine.Scenario { return nodes.Placement() }

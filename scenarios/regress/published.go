@@ -11,6 +11,8 @@ import (
 	"github.com/unibus/unibus/reports/check"
 	"github.com/unibus/unibus/scenarios"
 	"github.com/unibus/unibus/scenarios/engine"
+	"github.com/unibus/unibus/scenarios/internal/catalogue/clock"
+	"github.com/unibus/unibus/scenarios/internal/catalogue/nodes"
 	"github.com/unibus/unibus/scenarios/internal/plan"
 	"github.com/unibus/unibus/scenarios/traffic"
 	"github.com/unibus/unibus/sut/cluster/program"
@@ -150,7 +152,7 @@ func reuse(s engine.Scenario, id string) engine.Scenario {
 func expiredTooEarly() PublishedBug {
 	return PublishedBug{
 		ID:       "clock-age",
-		Scenario: reuse(scenarios.ClockRunning(), "clock-age"),
+		Scenario: reuse(clock.Running(), "clock-age"),
 		Signatures: Signatures{{"nothing-expired", []string{check.CodeOutOfBounds}},
 			{"replicas-agree", []string{check.CodeReplicasDiffer}}},
 	}
@@ -162,7 +164,7 @@ func placement() PublishedBug {
 	return PublishedBug{
 		ID:       "placement",
 		Seeds:    3,
-		Scenario: reuse(scenarios.Placement(), "placement"), Signatures: placementSignatures(),
+		Scenario: reuse(nodes.Placement(), "placement"), Signatures: placementSignatures(),
 	}
 }
 
@@ -181,7 +183,7 @@ func placementSignatures() (ss Signatures) {
 func mirrorReads() PublishedBug {
 	return PublishedBug{
 		ID:         "mirror-reads",
-		Scenario:   reuse(scenarios.Copies(), "mirror-reads"),
+		Scenario:   reuse(nodes.Copies(), "mirror-reads"),
 		Signatures: Signatures{{"reads-are-fresh", []string{check.CodeStaleRead}}},
 	}
 }
