@@ -40,7 +40,7 @@ func loneNodes() []engine.Scenario {
 func loneNode(id cluster.NodeID) engine.Scenario {
 	var peers []cluster.NodeID // in the order in which they start
 	return engine.Scenario{
-		Name: "lone-node-" + string(id), Family: "lone-node", Only: cluster.Membershipd, Seconds: 75, MostlyIdle: true,
+		Name: "lone-node-" + string(id), Family: "lone-node", Only: cluster.Membershipd, Seconds: 75, Load: engine.Light,
 		Doc: fmt.Sprintf("%s runs without its peers, on its first start, after a cluster restart and after both peers are "+
 			"killed: it does not report ready or acknowledge writes while it is alone", id),
 		Needs: []cluster.Capability{cluster.CapLifecycle},
@@ -168,7 +168,7 @@ func refusesWrites(id, text string, w check.Window) reports.Claim {
 // LoneLeader kills the two nodes that do not lead the meta group.
 func LoneLeader() engine.Scenario {
 	return engine.Scenario{
-		Name: "lone-node-leader", Family: "lone-node", Seconds: 30, MostlyIdle: true,
+		Name: "lone-node-leader", Family: "lone-node", Seconds: 30, Load: engine.Light,
 		Doc: "both peers of the meta leader are killed: the leader does not report ready or acknowledge writes " +
 			"while it is alone",
 		Needs: []cluster.Capability{cluster.CapLifecycle},

@@ -21,7 +21,7 @@ const noQuorumFor = 12 * time.Second
 func quorumLoss() engine.Scenario {
 	var pairs [][2]cluster.NodeID // in the order in which they are killed
 	return engine.Scenario{
-		Name: "quorum-loss", Family: "quorum-loss", Seconds: 55, MostlyIdle: true,
+		Name: "quorum-loss", Family: "quorum-loss", Seconds: 55, Load: engine.Light,
 		Doc: "each pair of nodes is killed, then restarted one node at a time: " +
 			"no write is acknowledged without a quorum, writes resume once one node is back, and no acknowledged write is lost",
 		Needs: []cluster.Capability{cluster.CapLifecycle},

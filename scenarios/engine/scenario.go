@@ -50,9 +50,6 @@ type Scenario struct {
 	Needs   []cluster.Capability // without these the scenario is reported as not run
 	Only    cluster.Kind         // the one kind of build that it applies to; "" for all
 	Nightly bool                 // it runs only when it is named, and in full runs
-	Alone   bool                 // its load takes a whole machine, so no other real cluster runs beside it
-	// MostlyIdle says that its cluster takes few writes for most of the time, so more clusters fit beside it.
-	MostlyIdle bool
 
 	// Control makes it a negative control: it runs against plain nats-server, of the version that
 	// membershipd embeds.
@@ -112,7 +109,19 @@ type Scenario struct {
 
 	FileSystem    cluster.FileSystem // overrides Settings.FileSystem; "" does not
 	FailoverAfter time.Duration      // overrides that of Settings.Build; 0 does not
+
+	Load Load
 }
+
+// Load says how much of the test machine a scenario's cluster needs.
+type Load int
+
+// Loads of a cluster.
+const (
+	Normal    Load = iota // it shares the machine with as many clusters as the CPUs allow
+	Light                 // it takes few writes for most of the run, so more clusters fit beside it
+	Exclusive             // no other cluster may run, because it needs the whole machine or measures performance
+)
 
 // Layout returns Topology, or the one that Size, Spare, SecondSite and Names are short for.
 func (s Scenario) Layout() cluster.Topology {

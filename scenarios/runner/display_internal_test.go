@@ -121,7 +121,7 @@ func screen(out string) string {
 }
 
 func TestTimeLeft(t *testing.T) {
-	list := []engine.Scenario{{Name: "tests", Alone: true, Seconds: 300}}
+	list := []engine.Scenario{{Name: "tests", Load: engine.Exclusive, Seconds: 300}}
 	for i := range 60 {
 		list = append(list, engine.Scenario{Name: strconv.Itoa(i), Seconds: 60})
 	}

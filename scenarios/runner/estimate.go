@@ -50,7 +50,7 @@ func newEstimate(list []engine.Scenario, procs, cores int, simulated bool) *esti
 	e := &estimate{simulated: simulated, defaultPace: min(float64(procs), defaultPacePerCore*float64(cores)),
 		left: map[string]*workLeft{}}
 	for _, s := range list {
-		exclusive := s.Alone || label.MeasuresFailover(s)
+		exclusive := s.Load == engine.Exclusive || label.MeasuresFailover(s)
 		e.left[s.Name] = &workLeft{work: time.Duration(s.Seconds) * time.Second, exclusive: exclusive && !simulated}
 	}
 	return e

@@ -18,5 +18,5 @@ func Enter(ctx context.Context, scenario string, progress func(engine.Progress))
 
 // EnterAlone is [Enter] for a cluster beside which no other may run.
 func EnterAlone(ctx context.Context, scenario string, progress func(engine.Progress)) (leave func(), err error) {
-	return admit.Enter(ctx, engine.Scenario{Name: scenario, Alone: true}, progress)
+	return admit.Enter(ctx, engine.Scenario{Name: scenario, Load: engine.Exclusive}, progress)
 }

@@ -44,7 +44,7 @@ func scenario(name string) []any {
 	}
 	decorators := []any{Ordered, ContinueOnFailure, Label(label.Of(s)...), SpecPriority(priority)}
 	// Ginkgo runs serial specs last. The Go tests come early, so the queue keeps the others away from them.
-	if byQueue := label.StartsEarly(s) && hasQueue(); s.Alone && !byQueue {
+	if byQueue := label.StartsEarly(s) && hasQueue(); s.Load == engine.Exclusive && !byQueue {
 		return append(decorators, Serial)
 	}
 	return decorators

@@ -89,7 +89,7 @@ func AgedStore() engine.Scenario {
 		Doc: "this build and plain nats-server go through many bucket overwrites, a backlog and a restart, at two store " +
 			"sizes: disk usage, idle disk reads, CPU time and memory stay within their budgets",
 		Needs:   []cluster.Capability{cluster.CapLifecycle, cluster.CapStorage},
-		Metered: true, Alone: true, Unsampled: true, TLS: true,
+		Metered: true, Load: engine.Exclusive, Unsampled: true, TLS: true,
 		Sync:   "3s", // the server compacts blocks at this interval; with "always", only every two minutes
 		Steps:  agedSteps,
 		Claims: agedClaims,

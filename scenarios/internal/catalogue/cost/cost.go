@@ -51,9 +51,9 @@ func scenario(recorded func() (recordedCosts, error)) engine.Scenario {
 		Doc: "this build and the previous release run the same operations: this build stays within the limits for extra " +
 			"resource use, has no leaks, and changes no flag default unless the change is recorded",
 		Needs: []cluster.Capability{cluster.CapLifecycle},
-		// The scenario measures real processes (Metered), so no other cluster may share the machine (Alone). No claim
+		// The scenario measures real processes (Metered), so no other cluster may share the machine (Exclusive). No claim
 		// needs polls of the health endpoints (Unsampled).
-		Metered: true, Alone: true, Unsampled: true, PowerFS: true, TLS: true, Sync: "always",
+		Metered: true, Load: engine.Exclusive, Unsampled: true, PowerFS: true, TLS: true, Sync: "always",
 		Accounts: []string{workload.SystemAccount},
 		Steps: func(*engine.Plan) []engine.Step {
 			both := &comparison{}

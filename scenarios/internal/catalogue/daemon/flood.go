@@ -39,7 +39,7 @@ const (
 // ConnectionFlood runs alone: it needs a whole small machine.
 func ConnectionFlood() engine.Scenario {
 	return engine.Scenario{
-		Name: "flood", Family: "flood", Seconds: 150, Nightly: true, Alone: true,
+		Name: "flood", Family: "flood", Seconds: 150, Nightly: true, Load: engine.Exclusive,
 		Doc: fmt.Sprintf("the cluster gets %d idle connections, %d invalid logins per second and %d subscribers that never "+
 			"read: other clients are still served, within a latency limit",
 			idleConnections, badLogins, slowSubscribers),

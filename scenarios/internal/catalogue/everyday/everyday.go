@@ -59,7 +59,7 @@ func scenario(name, faultList string, phases func(nodes []cluster.NodeID) []phas
 		// The replicas of this bucket may differ: each expires messages by its own timer and then evicts different ones.
 		Uneven: accountPrefix + presenceStream,
 		// Run no other scenario at the same time. Its load would be measured as disruption caused by the fault.
-		Alone:          true,
+		Load:           engine.Exclusive,
 		ServerSettings: defaultTimeouts(),
 		Steps: func(p *engine.Plan) []engine.Step {
 			app := &workload.Everyday{Jobs: jobs, Backlog: backlog, Settings: settings, Presence: presence, Leases: leases,

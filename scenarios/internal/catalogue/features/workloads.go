@@ -91,8 +91,8 @@ func userConsumer(p *engine.Plan) (promise.Promises, load.Set, error) {
 func EveryWorkload() engine.Scenario {
 	const phase = 15 * time.Second // before and after the fault; some keys and republished jobs need that long
 	return engine.Scenario{
-		// Alone reserves the machine for this cluster, and MinDensity keeps a run from thinning out the traffic.
-		Name: "every-workload", Family: "every-workload", Seconds: 120, Nightly: true, Alone: true, MinDensity: 1,
+		// Exclusive reserves the machine for this cluster, and MinDensity keeps a run from thinning out the traffic.
+		Name: "every-workload", Family: "every-workload", Seconds: 120, Nightly: true, Load: engine.Exclusive, MinDensity: 1,
 		Doc:   "all workloads run together while a node is stopped and restarted: every workload's claims hold",
 		Needs: []cluster.Capability{cluster.CapLifecycle}, FirstAdmins: load.Admins(),
 		Steps: func(p *engine.Plan) []engine.Step {

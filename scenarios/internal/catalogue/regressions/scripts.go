@@ -143,8 +143,8 @@ func (c scriptCluster) script() script.Script {
 func (c scriptCluster) scenario() engine.Scenario {
 	s := engine.Scenario{
 		// Seconds is the expected duration. Unsampled turns off the polling of health endpoints, which no claim needs.
-		// MostlyIdle lets more clusters run in parallel.
-		Name: c.name, Family: Family, Only: cluster.Membershipd, Seconds: 60, Unsampled: true, MostlyIdle: true,
+		// A light load lets more clusters run in parallel.
+		Name: c.name, Family: Family, Only: cluster.Membershipd, Seconds: 60, Unsampled: true, Load: engine.Light,
 		Doc:   "scripts that reproduce fixed bugs run against the binary, " + c.doc + ": no fixed bug has returned",
 		Needs: []cluster.Capability{cluster.CapLifecycle}, Sync: "always", Steps: c.steps, Claims: c.claims,
 	}

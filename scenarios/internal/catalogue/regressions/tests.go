@@ -75,10 +75,13 @@ type testRun struct {
 }
 
 func (t testRun) scenario() engine.Scenario {
+	load := engine.Normal
+	if t.disabledWorkaround == "" { // the full set of tests runs without other scenarios in parallel
+		load = engine.Exclusive
+	}
 	return engine.Scenario{
-		Name: Tests, Family: Family, Only: cluster.Membershipd, Seconds: 210, NoCluster: true,
-		Alone: t.disabledWorkaround == "", // the full set of tests runs without other scenarios in parallel
-		Doc:   "membershipd's Go tests run on the source that this binary was built from: no fixed bug has returned",
+		Name: Tests, Family: Family, Only: cluster.Membershipd, Seconds: 210, Load: load, NoCluster: true,
+		Doc: "membershipd's Go tests run on the source that this binary was built from: no fixed bug has returned",
 		Steps: func(*engine.Plan) []engine.Step {
 			return []engine.Step{recordEntries(availableOn(runtime.GOOS, t.entries)), engine.Do("compile the tests", t.run)}
 		},

@@ -34,8 +34,8 @@ func EnterWithin(ctx context.Context, s engine.Scenario, fits func(perCPU int) i
 	machine, err := admission.Machine() //nolint:contextcheck // its samples of the pressure are short
 	if err == nil {
 		machine.Name = s.Name
-		machine.Alone = s.Alone           // no other cluster may run at the same time
-		machine.MostlyIdle = s.MostlyIdle // it counts as a fraction of a cluster
+		machine.Alone = s.Load == engine.Exclusive
+		machine.MostlyIdle = s.Load == engine.Light
 		machine.Fits = fits
 		leave, err = machine.Enter(ctx, reporter(s, QueuedPrefix, progress))
 	}

@@ -84,7 +84,7 @@ func (x Executor) Run(ctx context.Context, s engine.Scenario, progress func(engi
 	}
 	if stalledAttempt, err := reports.ReadProof(dir + reports.StalledSuffix); err == nil && !x.OldRelease {
 		x.rerunOfDigest = stalledAttempt.EvidenceDigest
-		s.Alone = true // no other cluster runs at the same time
+		s.Load = engine.Exclusive
 	}
 	if backend.Named(x.Config.Backend).Simulated {
 		return x.record(s, func() (reports.Proof, error) {
