@@ -34,7 +34,8 @@ func settingsHolder() faults.Selector { return faults.ReplicaOf(traffic.Settings
 // must fail.
 func r1SPOF() engine.Scenario {
 	return engine.Scenario{
-		Name: "r1-spof", Family: "r1-spof", Only: cluster.Membershipd, Replicas: 1, Seconds: 45, Load: engine.Light,
+		Name: "r1-spof", Family: "r1-spof", Only: cluster.Membershipd, Seconds: 45, Load: engine.Light,
+		Cluster: engine.Cluster{Replicas: 1},
 		Doc: "negative control: with membershipd's buckets at R1, losing one node must stop the control plane, and losing " +
 			"its disk must lose the data",
 		Needs: []cluster.Capability{cluster.CapLifecycle, cluster.CapStorage},
@@ -85,8 +86,9 @@ func r1SPOF() engine.Scenario {
 // r1ToR3 scales the buckets up in place. The same kill is then survived.
 func r1ToR3() engine.Scenario {
 	return engine.Scenario{
-		Name: "r1-to-r3", MinDensity: 0.25, Family: "r1-spof", Only: cluster.Membershipd, Replicas: 1, Seconds: 30,
-		Load: engine.Light,
+		Name: "r1-to-r3", MinDensity: 0.25, Family: "r1-spof", Only: cluster.Membershipd, Seconds: 30,
+		Cluster: engine.Cluster{Replicas: 1},
+		Load:    engine.Light,
 		Doc: "membershipd's buckets are scaled from R1 to R3 under load, and all nodes are killed: " +
 			"no data is lost, and losing one node no longer stops the control plane",
 		Needs: []cluster.Capability{cluster.CapLifecycle},

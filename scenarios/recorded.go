@@ -34,7 +34,7 @@ func Expected(ev reports.Evidence, h *history.History) (gate.Expected, error) {
 func SetsSync(scenario string) bool {
 	for _, s := range All() {
 		if s.Name == scenario {
-			return s.Sync != ""
+			return s.Cluster.Sync != ""
 		}
 	}
 	return false

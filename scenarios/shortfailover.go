@@ -22,7 +22,7 @@ func shortFailover() engine.Scenario {
 	s.Name, s.Family = "short-failover", "short-failover"
 	s.Nightly = true
 	s.Only = cluster.Membershipd
-	s.FailoverAfter = failover.ShortTimeout
+	s.Cluster.FailoverAfter = failover.ShortTimeout
 	s.Doc = "with --failover-after " + failover.ShortTimeout.String() + ", " + s.Doc
 	claims := s.Claims
 	frozen := engine.Window("pause-leader", "pause-leader-end")

@@ -17,8 +17,8 @@ import (
 // or their clients use.
 func (s Scenario) accounts(steps []Step) []string {
 	// ServerSettings is extra server configuration, which may define accounts.
-	added, _ := s.ServerSettings["accounts"].(cluster.Settings)
-	all := slices.AppendSeq(slices.Clone(s.Accounts), maps.Keys(added))
+	added, _ := s.Cluster.ServerSettings["accounts"].(cluster.Settings)
+	all := slices.AppendSeq(slices.Clone(s.Cluster.Accounts), maps.Keys(added))
 	for _, step := range steps {
 		all = append(all, step.accounts...)
 		d, ok := faults.Lookup(step.Spec.Verb) // false if the step is not a fault or an operator action
@@ -31,7 +31,7 @@ func (s Scenario) accounts(steps []Step) []string {
 			all = append(all, step.Spec.Target.Account)
 		}
 	}
-	defaultAccount := cluster.Spec{Config: s.Config}.Account()
+	defaultAccount := cluster.Spec{Config: s.Cluster.Config}.Account()
 	slices.Sort(all)
 	return slices.DeleteFunc(slices.Compact(all), func(a string) bool { return a == "" || a == defaultAccount })
 }

@@ -88,5 +88,5 @@ func (r *Run) assertionsHold(others []reports.Claim) reports.Claim {
 	loses := r.Scenario.Control && r.assertionFailed() &&
 		slices.ContainsFunc(others, func(c reports.Claim) bool { return c.ExpectCode == check.CodeAckedMissing })
 	return Claim("assertions-hold", "No assertion in the server's own code failed.",
-		check.Assertions{DiskFaults: onDisk, OneReplica: r.Scenario.Replicas == 1, LosesCommits: loses})
+		check.Assertions{DiskFaults: onDisk, OneReplica: r.Scenario.Cluster.Replicas == 1, LosesCommits: loses})
 }

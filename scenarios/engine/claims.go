@@ -30,7 +30,7 @@ func FaultsInForce(r *Run) reports.Claim {
 // Converged claims that the cluster converged at every step [Converge].
 func Converged(r *Run) reports.Claim {
 	c := check.Converged{Min: r.Count(KindConverge), Buckets: r.Plan.Server().Buckets(),
-		Replicas: r.Scenario.Replicas, Nodes: r.Scenario.Size}
+		Replicas: r.Scenario.Cluster.Replicas, Nodes: r.Scenario.Size}
 	text := "The cluster recovered every time: all nodes were ready, membershipd's six buckets had a leader and all " +
 		"their replicas, and all replicas were current and identical."
 	if c.Buckets == 0 {

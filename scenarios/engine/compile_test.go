@@ -180,8 +180,8 @@ func TestHistoryHasNoSecrets(t *testing.T) {
 func TestClusterGetsWhatTheScenarioNames(t *testing.T) {
 	t.Setenv("TMPDIR", t.TempDir())
 	s := enginetest.Scenario(engine.StartAll())
-	s.Topology, s.Builds = cluster.Single(5, 1), []string{"v2.14.3"}
-	s.Accounts = []string{"SHOP", cluster.DefaultAccount, workload.SystemAccount}
+	s.Topology, s.Cluster.Builds = cluster.Single(5, 1), []string{"v2.14.3"}
+	s.Cluster.Accounts = []string{"SHOP", cluster.DefaultAccount, workload.SystemAccount}
 	b := &enginetest.Backend{T: t}
 	enginetest.Execute(t.Context(), t, s, b, func(set *engine.Settings) {
 		set.Builds = map[string]cluster.Build{"v2.14.3": {}, "v2.10.0": {}}

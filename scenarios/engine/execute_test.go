@@ -88,7 +88,7 @@ func TestPreparedCluster(t *testing.T) {
 	if _, ok := enginetest.Scenario(engine.Start(0, "n1"), engine.Converge("x")).Preparation(set); ok {
 		t.Error("a scenario about the first start uses a prepared cluster")
 	}
-	s.Websocket = true
+	s.Cluster.Websocket = true
 	if _, ok := s.Preparation(set); ok {
 		t.Error("a scenario with websockets uses a prepared cluster, which has no port for them")
 	}

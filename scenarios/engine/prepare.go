@@ -33,19 +33,31 @@ func (s Scenario) Preparation(set Settings) (p Preparation, ok bool) {
 	steps := s.Steps(NewPlan(s, kind, set.Seed, set.Full, set.Random))
 	ok = len(steps) > 2 && steps[0].Spec.Verb == verb.Start && len(steps[0].Spec.Target.Nodes) == 0 &&
 		(steps[1].Kind == KindConverge || steps[2].Kind == KindConverge)
-	replicas, sync := cmp.Or(s.Replicas, defaultReplicas), cmp.Or(s.Sync, set.Sync, "always")
-	return Preparation{s.Control, s.Upgrade, s.TLS, replicas, sync, s.fileSystem(set)},
-		ok && len(s.FirstAdmins) == 0 && !s.Hosts && s.Size == 0 && s.Spare == 0 && !s.SecondSite && s.Config == nil &&
-			len(s.Topology.Clusters) == 0 && len(s.Builds) == 0 && len(s.accounts(steps)) == 0 && s.ServerSettings == nil &&
-			len(s.Flags) == 0 && !s.Websocket && s.FailoverAfter == 0
+	p = Preparation{
+		Control: s.Control, Upgrade: s.Upgrade,
+		TLS:        s.Cluster.TLS,
+		Replicas:   cmp.Or(s.Cluster.Replicas, defaultReplicas),
+		Sync:       cmp.Or(s.Cluster.Sync, set.Sync, "always"),
+		FileSystem: s.fileSystem(set),
+	}
+	return p, ok && s.hasUsualNodes() && len(s.accounts(steps)) == 0
+}
+
+// hasUsualNodes reports whether a [Preparation] can describe the scenario's nodes completely.
+func (s Scenario) hasUsualNodes() bool {
+	c := s.Cluster
+	usualShape := s.Size == 0 && s.Spare == 0 && !s.SecondSite && len(s.Topology.Clusters) == 0 && !s.Hosts
+	usualServer := c.Config == nil && c.ServerSettings == nil && len(c.Builds) == 0
+	usualDaemon := len(c.FirstAdmins) == 0 && len(c.Flags) == 0 && !c.Websocket && c.FailoverAfter == 0
+	return usualShape && usualServer && usualDaemon
 }
 
 // fileSystem is "" if the default applies, or the scenario has no disk that can fail.
 func (s Scenario) fileSystem(set Settings) cluster.FileSystem {
-	if !s.PowerFS {
+	if !s.Cluster.PowerFS {
 		return ""
 	}
-	return cmp.Or(s.FileSystem, set.FileSystem)
+	return cmp.Or(s.Cluster.FileSystem, set.FileSystem)
 }
 
 // Prepared is a cluster that has converged, before the scenario is known that uses it.
@@ -61,8 +73,8 @@ func Prepare(ctx context.Context, p Preparation, set Settings) (*Prepared, error
 		return nil, fmt.Errorf("prepare a cluster: %w", err)
 	}
 	r := newRun(Scenario{
-		Name: "prepared", Control: p.Control, Upgrade: p.Upgrade, TLS: p.TLS, Replicas: p.Replicas, Sync: p.Sync,
-		PowerFS: true, FileSystem: p.FileSystem,
+		Name: "prepared", Control: p.Control, Upgrade: p.Upgrade,
+		Cluster: Cluster{TLS: p.TLS, Replicas: p.Replicas, Sync: p.Sync, PowerFS: true, FileSystem: p.FileSystem},
 	}, set, rec)
 	first, missing := r.firstBuild()
 	if missing != "" {

@@ -155,7 +155,7 @@ func newRun(s Scenario, set Settings, rec *history.Recorder) *Run {
 	if s.Metered {
 		build.FailoverAfter = failover.CommonTimeout(set.Previous[build.Kind])
 	}
-	build.FailoverAfter = cmp.Or(s.FailoverAfter, build.FailoverAfter)
+	build.FailoverAfter = cmp.Or(s.Cluster.FailoverAfter, build.FailoverAfter)
 	return &Run{
 		Plan: NewPlan(s, build.Kind, set.Seed, set.Full, set.Random), Scenario: s, Settings: set, Build: build, Rec: rec,
 		Chosen: map[string][]cluster.NodeID{}, active: map[string]*activeFault{}, started: time.Now(),
@@ -280,10 +280,10 @@ func (r *Run) evidence() reports.Evidence {
 		UpgradedFrom: r.upgradedFrom(),
 		Build: reports.Build{Kind: string(r.Build.Kind), Version: r.Build.Version, Digest: r.Build.Digest,
 			Commit: r.Build.Commit, Embeds: r.Build.Embeds,
-			Sync: launch.SyncPolicy(cluster.Spec{Build: r.Build, Sync: cmp.Or(s.Sync, set.Sync), Config: s.Config,
-				Settings: s.ServerSettings}),
+			Sync: launch.SyncPolicy(cluster.Spec{Build: r.Build, Sync: cmp.Or(s.Cluster.Sync, set.Sync),
+				Config: s.Cluster.Config, Settings: s.Cluster.ServerSettings}),
 			FileSystem: string(s.fileSystem(set)),
-			OwnConfig: s.Config != nil && len(s.Config.Settings) > 0 ||
+			OwnConfig: s.Cluster.Config != nil && len(s.Cluster.Config.Settings) > 0 ||
 				slices.ContainsFunc(s.Topology.Nodes(), func(n cluster.NodeSpec) bool { return n.Config != nil })},
 	}
 }
@@ -376,12 +376,13 @@ func (r *Run) createCluster(ctx context.Context, first cluster.Build) error {
 	}
 	r.setPhase("creating the cluster")
 	s, set := r.Scenario, r.Settings
+	nodes := s.Cluster
 	spec := cluster.Spec{
-		Flags: s.Flags,
-		RunID: set.RunID, Name: s.Name, Build: first, Replicas: s.Replicas, Sync: cmp.Or(s.Sync, set.Sync),
-		AdminKey: id.Public(), PlainText: set.PlainText && !s.TLS || s.Config != nil && !s.Config.TLS(), SeedFile: seed,
-		FullHealth: set.FullHealth, Settings: s.ServerSettings, Websocket: s.Websocket,
-		Size: s.Size, Spare: s.Spare, Names: s.Names, Config: s.Config, Topology: s.Topology, Builds: r.builds(),
+		RunID: set.RunID, Name: s.Name, Build: first, Builds: r.builds(), AdminKey: id.Public(), SeedFile: seed,
+		Size: s.Size, Spare: s.Spare, Names: s.Names, Topology: s.Topology,
+		Config: nodes.Config, Settings: nodes.ServerSettings, Flags: nodes.Flags, Websocket: nodes.Websocket,
+		Replicas: nodes.Replicas, Sync: cmp.Or(nodes.Sync, set.Sync), FullHealth: set.FullHealth,
+		PlainText: set.PlainText && !nodes.TLS || nodes.Config != nil && !nodes.Config.TLS(),
 		Partition: slices.Contains(s.Needs, cluster.CapPartition),
 	}
 	if s.SecondSite {
@@ -391,7 +392,7 @@ func (r *Run) createCluster(ctx context.Context, first cluster.Build) error {
 		}
 	}
 	if set.Backend.Capabilities().Missing(cluster.CapPowerFail) == "" {
-		spec.PowerFS, spec.FileSystem, spec.CacheDirs = s.PowerFS, s.fileSystem(set), !s.Metered
+		spec.PowerFS, spec.FileSystem, spec.CacheDirs = nodes.PowerFS, s.fileSystem(set), !s.Metered
 	}
 	users, err := addUsers(&spec, s.accounts(r.Steps))
 	if err != nil {
@@ -409,7 +410,7 @@ func (r *Run) createCluster(ctx context.Context, first cluster.Build) error {
 // builds returns those that the scenario names. The nodes' configuration must suit the oldest one,
 // so those of other scenarios stay out.
 func (r *Run) builds() map[string]cluster.Build {
-	names := slices.Clone(r.Scenario.Builds)
+	names := slices.Clone(r.Scenario.Cluster.Builds)
 	for _, n := range r.Scenario.Topology.Nodes() {
 		names = append(names, n.Build)
 	}
@@ -436,11 +437,11 @@ func (r *Run) useCluster(c cluster.Cluster, id workload.Identity) {
 
 // seedFile creates keys for the scenario's first administrators, and the file that names them.
 func (r *Run) seedFile() ([]byte, error) {
-	if len(r.Scenario.FirstAdmins) == 0 {
+	if len(r.Scenario.Cluster.FirstAdmins) == 0 {
 		return nil, nil
 	}
 	r.AdminKeys = map[string]string{}
-	for _, name := range r.Scenario.FirstAdmins {
+	for _, name := range r.Scenario.Cluster.FirstAdmins {
 		id, err := workload.NewIdentity()
 		if err != nil {
 			return nil, fmt.Errorf("create the key of %s: %w", name, err)
@@ -448,7 +449,7 @@ func (r *Run) seedFile() ([]byte, error) {
 		r.AdminKeys[name] = id.Public()
 	}
 	var users []map[string]string
-	for _, name := range r.Scenario.FirstAdmins {
+	for _, name := range r.Scenario.Cluster.FirstAdmins {
 		users = append(users, map[string]string{"name": name, "nkey": r.AdminKeys[name], "role": "admin"})
 	}
 	return json.Marshal(map[string]any{"schema": 1, "users": users})

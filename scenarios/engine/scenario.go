@@ -61,35 +61,18 @@ type Scenario struct {
 	// Metered says that the steps compare what real processes use with Settings.Previous. A simulation has none.
 	Metered bool
 
-	Size        int                   // nodes; 0 means 3
-	Spare       int                   // further nodes that can join later, see [cluster.Resizable]
-	SecondSite  bool                  // the nodes in [SecondSite] are a cluster that can mirror streams, see [Run.SiteKey]
-	Names       []cluster.NodeID      // of the nodes, see [cluster.Spec]; nil means n1, n2, ...
-	Config      *cluster.ServerConfig // a user's own, for plain nats-server; nil for the harness's
-	Replicas    int                   // of membershipd's buckets at the start; 0 means 3
-	Sync        string                // overrides Settings.Sync; "" does not
-	TLS         bool                  // the scenario is about TLS: it overrides Settings.PlainText
-	Websocket   bool                  // membershipd has a port for websockets, and package wire connects to it
-	PowerFS     bool                  // puts the nodes' data on a file system that can lose unsynced data
-	HealthHz    float64               // polls per second of each health endpoint; 0 means 12
-	Unsampled   bool                  // no claim needs polls of the health endpoints, or logins
-	DiskFaults  bool                  // disks fail on purpose, though no step says so
-	MinDensity  float64               // the least Settings.Density, for a scenario that needs much traffic
-	Flags       []string              // more flags of membershipd, see [cluster.Spec]
-	FirstAdmins []string              // names of the administrators in the seed file that every node is given
+	Size       int              // nodes; 0 means 3
+	Spare      int              // further nodes that can join later, see [cluster.Resizable]
+	SecondSite bool             // the nodes in [SecondSite] are a cluster that can mirror streams, see [Run.SiteKey]
+	Names      []cluster.NodeID // of the nodes, see [cluster.Spec]; nil means n1, n2, ...
+	HealthHz   float64          // polls per second of each health endpoint; 0 means 12
+	Unsampled  bool             // no claim needs polls of the health endpoints, or logins
+	DiskFaults bool             // disks fail on purpose, though no step says so
+	MinDensity float64          // the least Settings.Density, for a scenario that needs much traffic
 
 	// Topology is the shape of the deployment. Size, Spare, SecondSite and Names are short ways to
 	// write one.
 	Topology cluster.Topology
-	// Builds are those that nodes and steps name, such as "v2.14.3". The runner puts them into
-	// Settings.Builds.
-	Builds []string
-	// Accounts are those besides the usual one in which clients or steps work; see [workload.Scope].
-	// The engine adds the accounts of [workload.In] and of operator actions.
-	Accounts []string
-	// ServerSettings are merged into the configuration of plain nats-server. Clients can work in the
-	// accounts that they add.
-	ServerSettings cluster.Settings
 
 	// OutsideFaults says that faults are injected which the engine does not know of. The caller adds them
 	// to the history, and makes the claim [NoUnplannedExit] itself.
@@ -107,10 +90,9 @@ type Scenario struct {
 	// Command is what a reader types to run the same plan again; nil for [Settings.Command].
 	Command func(set Settings) string
 
-	FileSystem    cluster.FileSystem // overrides Settings.FileSystem; "" does not
-	FailoverAfter time.Duration      // overrides that of Settings.Build; 0 does not
-
 	Load Load
+
+	Cluster Cluster
 }
 
 // Load says how much of the test machine a scenario's cluster needs.
@@ -122,6 +104,46 @@ const (
 	Light                 // it takes few writes for most of the run, so more clusters fit beside it
 	Exclusive             // no other cluster may run, because it needs the whole machine or measures performance
 )
+
+// Cluster is the configuration of a scenario's nodes. The zero value is the harness's default configuration.
+type Cluster struct {
+	// Sync is JetStream's sync_interval, such as "always" or "2m". "" leaves the choice to [Settings.Sync].
+	Sync string
+	// TLS encrypts client and route connections even if [Settings.PlainText] is set.
+	TLS bool
+	// Accounts names the NATS accounts in which the harness needs a user, besides the default account. The engine
+	// itself adds the accounts that it can see in the steps.
+	Accounts []string
+	// Builds names the other builds that steps switch nodes to, such as "v2.14.3". They are built before the run.
+	Builds []string
+
+	// PowerFS puts the nodes' data on the harness's own file system, which can fail and can lose unsynced data as in a
+	// power failure.
+	PowerFS bool
+	// FileSystem is the real file system that PowerFS imitates. "" leaves the choice to [Settings.FileSystem].
+	FileSystem cluster.FileSystem
+
+	// The following fields apply to plain nats-server.
+
+	// Config replaces the harness's configuration with a user's own.
+	Config *cluster.ServerConfig
+	// ServerSettings are merged into the configuration. The harness gets a user in each account that they add.
+	ServerSettings cluster.Settings
+
+	// The following fields apply to membershipd.
+
+	// Replicas is the initial replica count of the buckets in which membershipd keeps its users and settings. 0 means 3.
+	Replicas int
+	// FailoverAfter is how long a leader may be silent before it is replaced. 0 keeps the run's setting.
+	FailoverAfter time.Duration
+	// FirstAdmins names the administrators that the nodes create on the cluster's first start. Their public keys are
+	// in [Run.AdminKeys].
+	FirstAdmins []string
+	// Websocket opens a WebSocket port on each node.
+	Websocket bool
+	// Flags are added to each node's command line, as alternating names and values.
+	Flags []string
+}
 
 // Layout returns Topology, or the one that Size, Spare, SecondSite and Names are short for.
 func (s Scenario) Layout() cluster.Topology {

@@ -16,7 +16,7 @@ type Settings struct {
 	Backend    cluster.Backend
 	Build      cluster.Build            // under test
 	NATSServer cluster.Build            // plain nats-server of the embedded version, for negative controls
-	Builds     map[string]cluster.Build // by the names in Scenario.Builds
+	Builds     map[string]cluster.Build // by the names in [Cluster.Builds]
 
 	RunID  string
 	OutDir string // each scenario writes its bundle to a folder in it
@@ -32,7 +32,7 @@ type Settings struct {
 	Hosts func(context.Context) (cluster.Backend, error)
 
 	Sync      string // nats-server's sync_interval; "" means always
-	PlainText bool   // no TLS, for old releases and for speed; see Scenario.TLS
+	PlainText bool   // no TLS, for old releases and for speed; see [Cluster.TLS]
 	// FullHealth is that of [cluster.Spec].
 	FullHealth bool
 	// Density is the share of the usual operations and health polls that the run does; 0 means all.

@@ -207,7 +207,7 @@ func (r *Run) Converge(ctx context.Context, when string) error {
 
 func (r *Run) wholeCluster() observe.Want {
 	return observe.Want{Buckets: r.Plan.Server().Buckets(),
-		Replicas: cmp.Or(r.replicas, r.Scenario.Replicas, defaultReplicas)}
+		Replicas: cmp.Or(r.replicas, r.Scenario.Cluster.Replicas, defaultReplicas)}
 }
 
 // ExpectReplicas tells later steps that membershipd's buckets were scaled to n replicas.

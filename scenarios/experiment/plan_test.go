@@ -68,9 +68,9 @@ faults:
 	if !slices.Equal(got, want) {
 		t.Errorf("the nodes are\n%s", strings.Join(got, "\n"))
 	}
-	if !s.Topology.DNS || !slices.Equal(s.Builds, []string{"v2.12.4", "v2.14.3"}) ||
+	if !s.Topology.DNS || !slices.Equal(s.Cluster.Builds, []string{"v2.12.4", "v2.14.3"}) ||
 		!slices.Contains(s.Needs, cluster.CapMembers) || !slices.Contains(s.Needs, cluster.CapAddresses) {
-		t.Errorf("DNS %t, builds %v, needs %v", s.Topology.DNS, s.Builds, s.Needs)
+		t.Errorf("DNS %t, builds %v, needs %v", s.Topology.DNS, s.Cluster.Builds, s.Needs)
 	}
 }
 

@@ -24,7 +24,7 @@ func TestFindingKeepsItsFailover(t *testing.T) {
 		s := Setup{Target: c.target}
 		s.job.Build.TakesFailoverAfter = c.hasFlag
 		f := must(rewritten(t, s))(t)
-		if p := must(f.Plan())(t); f.failoverFlag() != c.want || p.Scenario().FailoverAfter != c.want {
+		if p := must(f.Plan())(t); f.failoverFlag() != c.want || p.Scenario().Cluster.FailoverAfter != c.want {
 			t.Errorf("%s: a replay has %v and the plan %v, want %v", name, f.failoverFlag(), p.FailoverAfter, c.want)
 		}
 	}

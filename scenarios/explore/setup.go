@@ -142,7 +142,7 @@ func (s *Setup) readExperiment(ctx context.Context, opts program.Options) (b clu
 	}
 	s.job.PlainText = false // as the configuration says
 	s.job.Builds = map[string]cluster.Build{}
-	for _, name := range s.file.Scenario().Builds {
+	for _, name := range s.file.Scenario().Cluster.Builds {
 		other, err := program.Named(ctx, name, opts)
 		if err != nil {
 			return b, err

@@ -140,12 +140,12 @@ func start(t testing.TB, o Options, config *cluster.ServerConfig, set engine.Set
 
 func (c *Cluster) create(o Options, config *cluster.ServerConfig, set engine.Settings) (err error) {
 	s := engine.Scenario{Name: "natstest", Size: o.Nodes, Needs: []cluster.Capability{cluster.CapPartition},
-		Config: config, PowerFS: runtime.GOOS == program.Simulated}
+		Cluster: engine.Cluster{Config: config, PowerFS: runtime.GOOS == program.Simulated}}
 	if o.SystemUser {
-		if s.Config.Token != "" {
+		if s.Cluster.Config.Token != "" {
 			return errors.New("a server with a token has no users, so Options.SystemUser cannot be set")
 		}
-		s.Accounts = []string{workload.SystemAccount}
+		s.Cluster.Accounts = []string{workload.SystemAccount}
 	}
 	set.RunID, set.PlainText = s.Name, true
 	if c.run, err = engine.Begin(c.t.Context(), s, set); err != nil {

@@ -45,8 +45,9 @@ func powerLossEverywhere() PublishedBug {
 
 func powerLossScenario(name, sync string) engine.Scenario {
 	return engine.Scenario{
-		Name: prefix + name, Family: family, Only: cluster.NATSServer, Seconds: 70, Sync: sync, PowerFS: true,
-		Needs: needsPower, Doc: "all nodes lose power under load: no acknowledged message is lost",
+		Name: prefix + name, Family: family, Only: cluster.NATSServer, Seconds: 70,
+		Cluster: engine.Cluster{Sync: sync, PowerFS: true},
+		Needs:   needsPower, Doc: "all nodes lose power under load: no acknowledged message is lost",
 		Steps: func(*engine.Plan) []engine.Step {
 			return []engine.Step{
 				engine.StartUntilFormed(), engine.Converge("first start"), engine.StartLoad(traffic.Orders()), engine.MoreOps(50),
@@ -80,8 +81,9 @@ func powerLossOfOne() PublishedBug {
 
 func powerLossOfOneScenario(name, sync string) engine.Scenario {
 	return engine.Scenario{
-		Name: prefix + name, Family: family, Only: cluster.NATSServer, Seconds: 90, Sync: sync, PowerFS: true,
-		Needs: needsPower,
+		Name: prefix + name, Family: family, Only: cluster.NATSServer, Seconds: 90,
+		Cluster: engine.Cluster{Sync: sync, PowerFS: true},
+		Needs:   needsPower,
 		Doc: "n2 and n3 acknowledge messages while n1 is down; then n3 loses power, n2 is killed, and n1 and n3 restart " +
 			"before n2: no acknowledged message is lost",
 		Steps: func(*engine.Plan) []engine.Step {
@@ -118,8 +120,9 @@ func catchUpDropped() PublishedBug {
 
 func catchUpScenario(name string, paused bool) engine.Scenario {
 	return engine.Scenario{
-		Name: prefix + name, Family: family, Only: cluster.NATSServer, Seconds: 120, Sync: quickInterval, MinDensity: 1,
-		Needs: lifecycleOnly,
+		Name: prefix + name, Family: family, Only: cluster.NATSServer, Seconds: 120, MinDensity: 1,
+		Cluster: engine.Cluster{Sync: quickInterval},
+		Needs:   lifecycleOnly,
 		Doc: "a follower is paused under load, catches up, is restarted and becomes leader: " +
 			"no acknowledged message is lost",
 		Steps: func(*engine.Plan) []engine.Step {
@@ -168,8 +171,9 @@ func acksForgotten() PublishedBug {
 
 func acksScenario(name, sync string) engine.Scenario {
 	return engine.Scenario{
-		Name: prefix + name, Family: family, Only: cluster.NATSServer, Seconds: 70, Sync: sync, PowerFS: true,
-		Needs: needsPower,
+		Name: prefix + name, Family: family, Only: cluster.NATSServer, Seconds: 70,
+		Cluster: engine.Cluster{Sync: sync, PowerFS: true},
+		Needs:   needsPower,
 		Doc: "all nodes lose power one sync interval after an R1 consumer's last ack: " +
 			"no acknowledged message is redelivered",
 		Steps: func(*engine.Plan) []engine.Step {
@@ -207,8 +211,9 @@ func cachedPagesTrusted() PublishedBug {
 
 func failedSyncScenario() engine.Scenario {
 	return engine.Scenario{
-		Name: prefix + "fsync-restart", Family: family, Seconds: 50, PowerFS: true, MinDensity: 0.5,
-		Needs: append(slices.Clone(needsPower), cluster.CapDiskFaults),
+		Name: prefix + "fsync-restart", Family: family, Seconds: 50, MinDensity: 0.5,
+		Cluster: engine.Cluster{PowerFS: true},
+		Needs:   append(slices.Clone(needsPower), cluster.CapDiskFaults),
 		Doc: "fsync fails briefly on the node of an R1 stream, which then restarts and later loses power: " +
 			"no acknowledged message is lost",
 		Steps: func(*engine.Plan) []engine.Step {

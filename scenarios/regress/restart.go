@@ -66,8 +66,9 @@ func idsForgotten() PublishedBug {
 
 func idsScenario(name, sync string) engine.Scenario {
 	return engine.Scenario{
-		Name: prefix + name, Family: family, Only: cluster.NATSServer, Seconds: 50, Sync: sync, MinDensity: 1,
-		Needs: lifecycleOnly,
+		Name: prefix + name, Family: family, Only: cluster.NATSServer, Seconds: 50, MinDensity: 1,
+		Cluster: engine.Cluster{Sync: sync},
+		Needs:   lifecycleOnly,
 		Doc: "all nodes are killed, and clients republish jobs that workers have already finished: " +
 			"every duplicate is detected",
 		Steps: func(*engine.Plan) []engine.Step {

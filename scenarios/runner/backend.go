@@ -217,7 +217,7 @@ func (s *session) meetNeeds() {
 // The FUSE file system counts the syncs. A scenario that measures costs also runs without FUSE and leaves those figures
 // out, so in such containers a build that syncs twice as often would pass the gate.
 func onlyProcessesCountSyncs(sc engine.Scenario, containersLack, processesLack cluster.Capabilities) string {
-	if !sc.Metered || !sc.PowerFS || processesLack.Missing(cluster.CapPowerFail) != "" {
+	if !sc.Metered || !sc.Cluster.PowerFS || processesLack.Missing(cluster.CapPowerFail) != "" {
 		return ""
 	}
 	return containersLack.Missing(cluster.CapPowerFail)

@@ -34,7 +34,7 @@ func (s *session) buildNamed(ctx context.Context) error {
 	opts := s.buildOptions()
 	s.cfg.Builds = map[string]suite.Binary{}
 	for _, sc := range s.list {
-		for _, name := range sc.Builds {
+		for _, name := range sc.Cluster.Builds {
 			if _, built := s.cfg.Builds[name]; built || Cannot(s.cfg.Backend, sc) != "" {
 				continue
 			}

@@ -137,7 +137,7 @@ func (s *session) buildExperiment(ctx context.Context, x Experiment) error {
 	}
 	s.cfg.Build = suite.Binary{Build: b, File: b.Path}
 	s.cfg.NATSServer = s.cfg.Build
-	if err := s.buildHelpers(ctx, opts, s.list[0].PowerFS && !s.backend().Simulated); err != nil {
+	if err := s.buildHelpers(ctx, opts, s.list[0].Cluster.PowerFS && !s.backend().Simulated); err != nil {
 		return err
 	}
 	nodes := "1 node"

@@ -185,7 +185,8 @@ func (s *session) check() error {
 
 // checkFileSystem refuses a choice that would have no effect.
 func (s *session) checkFileSystem() error {
-	if s.opts.FileSystem != "" && !slices.ContainsFunc(s.list, func(sc engine.Scenario) bool { return sc.PowerFS }) {
+	usesPowerFS := func(sc engine.Scenario) bool { return sc.Cluster.PowerFS }
+	if s.opts.FileSystem != "" && !slices.ContainsFunc(s.list, usesPowerFS) {
 		return errors.New("--file-system is for scenarios with power failures or disk faults, such as power-failure")
 	}
 	return s.opts.FileSystem.Check()

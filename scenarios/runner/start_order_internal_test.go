@@ -70,7 +70,7 @@ func TestEarlySummaryShowsAStalledAttemptUntilItsRerunEnds(t *testing.T) {
 
 func TestFoundingScenariosNeedOnlyTheBuildUnderTest(t *testing.T) {
 	for _, s := range scenarios.All() {
-		if label.IsCore(s) && (s.Control || s.PowerFS || s.Upgrade) {
+		if label.IsCore(s) && (s.Control || s.Cluster.PowerFS || s.Upgrade) {
 			t.Errorf("%s needs a program that a run of the founding families does not build", s.Name)
 		}
 	}

@@ -62,7 +62,8 @@ func (o RoundTrip) Scenario() engine.Scenario {
 		Doc: fmt.Sprintf("every node is upgraded from %s to %s under load, then downgraded: no acknowledged write is lost, "+
 			"and writes continue", o.From, o.To),
 		Needs: []cluster.Capability{cluster.CapLifecycle, cluster.CapStorage},
-		Size:  o.Size, Names: o.Names, Config: o.Config, Steps: o.steps, Claims: o.claims,
+		Size:  o.Size, Names: o.Names, Steps: o.steps, Claims: o.claims,
+		Cluster: engine.Cluster{Config: o.Config},
 		Command: func(engine.Settings) string { return o.Command },
 	}
 }

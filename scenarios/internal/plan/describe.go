@@ -12,8 +12,9 @@ const goStepVerb = "do"
 // FromScenario describes one run of a scenario that is written in Go, including its setup and verification steps. The
 // result can be printed but not run.
 func FromScenario(s engine.Scenario, run *engine.Plan) Plan {
-	p := Plan{Name: s.Name, Doc: s.Doc, Kind: run.Kind, Sync: s.Sync, Topology: s.Layout(), Config: s.Config,
-		FileSystem: s.FileSystem, FailoverAfter: faults.Duration(s.FailoverAfter),
+	p := Plan{Name: s.Name, Doc: s.Doc, Kind: run.Kind, Topology: s.Layout(),
+		Sync: s.Cluster.Sync, Config: s.Cluster.Config,
+		FileSystem: s.Cluster.FileSystem, FailoverAfter: faults.Duration(s.Cluster.FailoverAfter),
 		Workloads: []load.Spec{}, RedactedParts: []string{"the code of its clients and claims"}}
 	for _, step := range s.Steps(run) {
 		if step.Spec.Verb == "" {

@@ -60,17 +60,19 @@ func (p Plan) Scenario() engine.Scenario {
 		Only:    p.ServerKind(),
 		Needs:   distinct(caps),
 
-		Topology:       p.Layout(),
-		Size:           len(p.Layout().Members()),
-		Builds:         p.builds(),
-		Accounts:       p.accounts(loads),
-		Config:         p.Config,
-		ServerSettings: p.Settings,
-		Sync:           p.Sync,
-		FailoverAfter:  time.Duration(p.FailoverAfter),
-		FileSystem:     p.FileSystem,
-		// Power failures and disk faults need the harness's own file system.
-		PowerFS:  slices.Contains(caps, cluster.CapPowerFail) || slices.Contains(caps, cluster.CapDiskFaults),
+		Topology: p.Layout(),
+		Size:     len(p.Layout().Members()),
+		Cluster: engine.Cluster{
+			Builds:         p.builds(),
+			Accounts:       p.accounts(loads),
+			Config:         p.Config,
+			ServerSettings: p.Settings,
+			Sync:           p.Sync,
+			FailoverAfter:  time.Duration(p.FailoverAfter),
+			FileSystem:     p.FileSystem,
+			// Power failures and disk faults need the harness's own file system.
+			PowerFS: slices.Contains(caps, cluster.CapPowerFail) || slices.Contains(caps, cluster.CapDiskFaults),
+		},
 		Recovery: p.recoveryTimeout(),
 
 		// ForRun picks the plan's random steps from the run's seed.
@@ -78,13 +80,13 @@ func (p Plan) Scenario() engine.Scenario {
 		Claims: func(r *engine.Run) []reports.Claim { return p.ForRun(r.Plan).claims(r) },
 	}
 	for _, l := range loads {
-		s.FirstAdmins = append(s.FirstAdmins, l.Admins...)
+		s.Cluster.FirstAdmins = append(s.Cluster.FirstAdmins, l.Admins...)
 	}
 	if p.Command != "" {
 		s.Command = p.command
 	}
 	if p.Script != nil {
-		s.Replicas = min(s.Size, cluster.DefaultSize)
+		s.Cluster.Replicas = min(s.Size, cluster.DefaultSize)
 		return ScriptScenario(s, p.Script, p.saveScriptStep())
 	}
 	return s

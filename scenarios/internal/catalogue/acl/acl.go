@@ -75,7 +75,7 @@ func tryGrants(users *access.Matrix) engine.Step {
 // OverWebsockets is [Scenario] with every user on a websocket.
 func OverWebsockets() engine.Scenario {
 	s := Scenario()
-	s.Name, s.Websocket, s.Nightly = "acl-websocket", true, true
+	s.Name, s.Cluster.Websocket, s.Nightly = "acl-websocket", true, true
 	s.Doc = "the same as acl, but every user connects over WebSocket"
 	steps := s.Steps
 	s.Steps = func(p *engine.Plan) []engine.Step {

@@ -89,10 +89,11 @@ func AgedStore() engine.Scenario {
 		Doc: "this build and plain nats-server go through many bucket overwrites, a backlog and a restart, at two store " +
 			"sizes: disk usage, idle disk reads, CPU time and memory stay within their budgets",
 		Needs:   []cluster.Capability{cluster.CapLifecycle, cluster.CapStorage},
-		Metered: true, Load: engine.Exclusive, Unsampled: true, TLS: true,
-		Sync:   "3s", // the server compacts blocks at this interval; with "always", only every two minutes
-		Steps:  agedSteps,
-		Claims: agedClaims,
+		Metered: true, Load: engine.Exclusive, Unsampled: true,
+		// The server compacts blocks at the sync interval; with "always", only every two minutes.
+		Cluster: engine.Cluster{TLS: true, Sync: "3s"},
+		Steps:   agedSteps,
+		Claims:  agedClaims,
 	}
 }
 

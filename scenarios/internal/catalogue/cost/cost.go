@@ -53,8 +53,8 @@ func scenario(recorded func() (recordedCosts, error)) engine.Scenario {
 		Needs: []cluster.Capability{cluster.CapLifecycle},
 		// The scenario measures real processes (Metered), so no other cluster may share the machine (Exclusive). No claim
 		// needs polls of the health endpoints (Unsampled).
-		Metered: true, Load: engine.Exclusive, Unsampled: true, PowerFS: true, TLS: true, Sync: "always",
-		Accounts: []string{workload.SystemAccount},
+		Metered: true, Load: engine.Exclusive, Unsampled: true,
+		Cluster: engine.Cluster{PowerFS: true, TLS: true, Sync: "always", Accounts: []string{workload.SystemAccount}},
 		Steps: func(*engine.Plan) []engine.Step {
 			both := &comparison{}
 			leaks := &leakSearch{}

@@ -27,7 +27,8 @@ var seedAdmins = []string{"first-admin", "second-admin"}
 // SeedImport gives every node the same seed file at every start.
 func SeedImport() engine.Scenario {
 	return engine.Scenario{
-		Name: "seed-import", Family: "seed-import", Only: cluster.Membershipd, Seconds: 35, FirstAdmins: seedAdmins,
+		Name: "seed-import", Family: "seed-import", Only: cluster.Membershipd, Seconds: 35,
+		Cluster:  engine.Cluster{FirstAdmins: seedAdmins},
 		HealthHz: catalogue.ChartHz,
 		Doc: "nodes restart with the same seed file of initial administrators, after one administrator was disabled: " +
 			"the file is imported only once",

@@ -36,7 +36,7 @@ func UserAdds() []engine.Scenario {
 			faults.All()),
 		catalogue.Phase("half-lost", faults.PowerFailure(cluster.PowerLoss{Seed: 2, KeepPercent: catalogue.KeepHalfOfPages}),
 			faults.All()))
-	power.Nightly, power.PowerFS, power.Sync = true, true, "always"
+	power.Nightly, power.Cluster.PowerFS, power.Cluster.Sync = true, true, "always"
 	return []engine.Scenario{
 		power,
 		userAdd("user-add", "nodes are killed", nil, 3*time.Second,

@@ -168,9 +168,10 @@ func diskSteps(phase catalogue.FaultPhase, clients []workload.Workload) []engine
 // diskScenario returns a scenario that runs phase under load, with the claims that all single-disk faults share.
 func diskScenario(phase catalogue.FaultPhase, doc string) engine.Scenario {
 	return engine.Scenario{
-		Name: phase.Name, Family: "disk-fault", Nightly: true, Seconds: 30, PowerFS: true, Doc: doc,
-		Needs: []cluster.Capability{cluster.CapLifecycle, cluster.CapDiskFaults},
-		Steps: func(p *engine.Plan) []engine.Step { return diskSteps(phase, traffic.Writers(p)) },
+		Name: phase.Name, Family: "disk-fault", Nightly: true, Seconds: 30, Doc: doc,
+		Cluster: engine.Cluster{PowerFS: true},
+		Needs:   []cluster.Capability{cluster.CapLifecycle, cluster.CapDiskFaults},
+		Steps:   func(p *engine.Plan) []engine.Step { return diskSteps(phase, traffic.Writers(p)) },
 		Claims: func(r *engine.Run) []reports.Claim {
 			const minAcked, minKVOps = 200, 60
 			return append(traffic.WriterClaims(r, minAcked, minKVOps,
@@ -183,8 +184,8 @@ func diskScenario(phase catalogue.FaultPhase, doc string) engine.Scenario {
 // messages even with sync=always.
 func lyingFsync() engine.Scenario {
 	return engine.Scenario{
-		Name: "lying-fsync", Family: "disk-fault", Only: cluster.Membershipd, Nightly: true, Seconds: 60, PowerFS: true,
-		Sync: "always",
+		Name: "lying-fsync", Family: "disk-fault", Only: cluster.Membershipd, Nightly: true, Seconds: 60,
+		Cluster: engine.Cluster{PowerFS: true, Sync: "always"},
 		Doc: "negative control: when fsync reports success but does nothing, a power failure must lose " +
 			"acknowledged messages",
 		Needs: []cluster.Capability{cluster.CapLifecycle, cluster.CapPowerFail, cluster.CapDiskFaults},

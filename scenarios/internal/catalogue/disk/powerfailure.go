@@ -35,11 +35,12 @@ func PowerFailures() []engine.Scenario {
 func powerFailure() engine.Scenario {
 	const kvOps = 100 // that the claims need
 	return engine.Scenario{
-		Name: "power-failure", Family: "power-failure", Only: cluster.Membershipd, Seconds: 45, PowerFS: true,
-		HealthHz: catalogue.ChartHz,
-		Sync:     "always", MinDensity: 1,
-		Doc:   "all nodes lose power at the same moment, and with it their unsynced data: no acknowledged write is lost",
-		Needs: []cluster.Capability{cluster.CapLifecycle, cluster.CapPowerFail},
+		Name: "power-failure", Family: "power-failure", Only: cluster.Membershipd, Seconds: 45,
+		Cluster:    engine.Cluster{PowerFS: true, Sync: "always"},
+		HealthHz:   catalogue.ChartHz,
+		MinDensity: 1,
+		Doc:        "all nodes lose power at the same moment, and with it their unsynced data: no acknowledged write is lost",
+		Needs:      []cluster.Capability{cluster.CapLifecycle, cluster.CapPowerFail},
 		Steps: func(p *engine.Plan) []engine.Step {
 			cut := func(name string, keepPercent int) []engine.Step {
 				return []engine.Step{
@@ -70,9 +71,9 @@ func untilAllHaveSynced() []engine.Step {
 // powerFailureControl shows what a sync interval costs.
 func powerFailureControl() engine.Scenario {
 	return engine.Scenario{
-		Name: "power-failure-control", Family: "power-failure", Control: true, Seconds: 65, PowerFS: true,
+		Name: "power-failure-control", Family: "power-failure", Control: true, Seconds: 65,
+		Cluster:  engine.Cluster{PowerFS: true, Sync: longInterval},
 		HealthHz: catalogue.ChartHz,
-		Sync:     longInterval,
 		Doc: "negative control: when all nodes lose power, plain nats-server, which syncs only at an interval, must " +
 			"lose acknowledged messages",
 		Needs: []cluster.Capability{cluster.CapLifecycle, cluster.CapPowerFail},
@@ -113,9 +114,9 @@ func losesMessages(why string) reports.Claim {
 func powerFailureOne() engine.Scenario {
 	return engine.Scenario{
 		Name: "power-failure-one", Family: "power-failure", Only: cluster.Membershipd, Nightly: true, Seconds: 75,
-		PowerFS: true, Sync: "always",
-		Doc:   "one node loses power while a second is down, then the third is killed: no acknowledged message is lost",
-		Needs: []cluster.Capability{cluster.CapLifecycle, cluster.CapPowerFail},
+		Cluster: engine.Cluster{PowerFS: true, Sync: "always"},
+		Doc:     "one node loses power while a second is down, then the third is killed: no acknowledged message is lost",
+		Needs:   []cluster.Capability{cluster.CapLifecycle, cluster.CapPowerFail},
 		Steps: func(p *engine.Plan) []engine.Step {
 			ids := p.ShuffledNodes()
 			order := victims{faults.Nodes(ids[0]), faults.Nodes(ids[1]), faults.Nodes(ids[2])}
@@ -131,7 +132,7 @@ func powerFailureOne() engine.Scenario {
 // powerFailureOneControl is powerFailureOne on plain nats-server with a sync interval.
 func powerFailureOneControl() engine.Scenario {
 	s := powerFailureOne()
-	s.Name, s.Only, s.Control, s.Sync = "power-failure-one-control", "", true, longInterval
+	s.Name, s.Only, s.Control, s.Cluster.Sync = "power-failure-one-control", "", true, longInterval
 	s.Seconds = 90
 	s.Doc = "negative control: under the faults of power-failure-one, plain nats-server, which syncs only at an " +
 		"interval, must lose acknowledged messages"

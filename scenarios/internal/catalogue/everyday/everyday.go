@@ -45,7 +45,7 @@ func fullScenario(name string, nodes int) engine.Scenario {
 	s.Size = nodes
 	s.Seconds = 330
 	s.Nightly = true
-	s.PowerFS = true // the file system that injects disk faults, for the full disk
+	s.Cluster.PowerFS = true // the file system that injects disk faults, for the full disk
 	s.Needs = append(s.Needs, cluster.CapPartition, cluster.CapDiskFaults)
 	return s
 }
@@ -59,8 +59,8 @@ func scenario(name, faultList string, phases func(nodes []cluster.NodeID) []phas
 		// The replicas of this bucket may differ: each expires messages by its own timer and then evicts different ones.
 		Uneven: accountPrefix + presenceStream,
 		// Run no other scenario at the same time. Its load would be measured as disruption caused by the fault.
-		Load:           engine.Exclusive,
-		ServerSettings: defaultTimeouts(),
+		Load:    engine.Exclusive,
+		Cluster: engine.Cluster{ServerSettings: defaultTimeouts()},
 		Steps: func(p *engine.Plan) []engine.Step {
 			app := &workload.Everyday{Jobs: jobs, Backlog: backlog, Settings: settings, Presence: presence, Leases: leases,
 				Files: files, Tasks: tasks, Events: events}

@@ -93,8 +93,9 @@ func EveryWorkload() engine.Scenario {
 	return engine.Scenario{
 		// Exclusive reserves the machine for this cluster, and MinDensity keeps a run from thinning out the traffic.
 		Name: "every-workload", Family: "every-workload", Seconds: 120, Nightly: true, Load: engine.Exclusive, MinDensity: 1,
-		Doc:   "all workloads run together while a node is stopped and restarted: every workload's claims hold",
-		Needs: []cluster.Capability{cluster.CapLifecycle}, FirstAdmins: load.Admins(),
+		Doc:     "all workloads run together while a node is stopped and restarted: every workload's claims hold",
+		Needs:   []cluster.Capability{cluster.CapLifecycle},
+		Cluster: engine.Cluster{FirstAdmins: load.Admins()},
 		Steps: func(p *engine.Plan) []engine.Step {
 			user, set, err := userConsumer(p)
 			if err != nil {

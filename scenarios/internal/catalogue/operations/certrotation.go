@@ -26,7 +26,8 @@ func CertRotation() engine.Scenario {
 		Name: "cert-rotation", Family: "cert-rotation", Seconds: 45,
 		Doc: "every certificate is replaced under load, with a reload by SIGHUP and by file change, and then both CAs are " +
 			"replaced: no client is disconnected, and invalid certificates are refused",
-		Needs: []cluster.Capability{cluster.CapLifecycle}, TLS: true,
+		Needs:   []cluster.Capability{cluster.CapLifecycle},
+		Cluster: engine.Cluster{TLS: true},
 		Steps: func(p *engine.Plan) []engine.Step {
 			c := &certs.Rotation{}
 			steps := []engine.Step{

@@ -40,7 +40,7 @@ func mutantOf(workaround, goos string) (Mutant, bool) {
 		scripts := c.scripts()
 		if i := slices.IndexFunc(scripts, func(e scriptEntry) bool { return e.Name == entryName }); i >= 0 {
 			s := c.scenario()
-			s.Flags = []string{"--disable-workaround=" + workaround}
+			s.Cluster.Flags = []string{"--disable-workaround=" + workaround}
 			claims := append(scripts[i].claims(), "converged", engine.ExitsClaim)
 			return Mutant{Workaround: workaround, Scenario: s, Claims: claims}, true
 		}

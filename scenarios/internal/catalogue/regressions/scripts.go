@@ -146,10 +146,11 @@ func (c scriptCluster) scenario() engine.Scenario {
 		// A light load lets more clusters run in parallel.
 		Name: c.name, Family: Family, Only: cluster.Membershipd, Seconds: 60, Unsampled: true, Load: engine.Light,
 		Doc:   "scripts that reproduce fixed bugs run against the binary, " + c.doc + ": no fixed bug has returned",
-		Needs: []cluster.Capability{cluster.CapLifecycle}, Sync: "always", Steps: c.steps, Claims: c.claims,
+		Needs: []cluster.Capability{cluster.CapLifecycle}, Steps: c.steps, Claims: c.claims,
+		Cluster: engine.Cluster{Sync: "always"},
 	}
 	if c.syncInterval > 0 {
-		s.Sync = c.syncInterval.String()
+		s.Cluster.Sync = c.syncInterval.String()
 	}
 	return s
 }

@@ -55,7 +55,8 @@ type hosts interface {
 func Scenario() engine.Scenario {
 	return engine.Scenario{
 		Name: "deploy-rehearsal", Family: "deploy-rehearsal", Only: cluster.Membershipd, Hosts: true, Nightly: true,
-		Replicas: 1, SecondSite: true, Seconds: 900, Revision: safeDefaultsRevision,
+		SecondSite: true, Seconds: 900, Revision: safeDefaultsRevision,
+		Cluster: engine.Cluster{Replicas: 1},
 		Doc: "the deploy kit's commands work on hosts with systemd: installation, first start, users, scaling, " +
 			"upgrade, certificates, a failed host, a failed disk, single sign-on, secret rotation, adding and removing a " +
 			"node, a second site, backup and restore, and loss of quorum",

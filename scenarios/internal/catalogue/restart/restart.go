@@ -50,12 +50,12 @@ func Scenarios() []engine.Scenario {
 
 	periodic := scenario("restart-periodic-sync", "all nodes, with --sync 2m, are killed right after", noResync,
 		killAll...)
-	periodic.Sync = "2m"
+	periodic.Cluster.Sync = "2m"
 
 	power := scenario("restart-power", "all nodes lose power right after", noResync,
 		runStories(), engine.PowerFail(faultLabel, faults.All(), 0), engine.Heal(faultLabel)) // no unsynced page survives
-	power.Sync = "always"
-	power.PowerFS = true // a file system that can lose unsynced writes
+	power.Cluster.Sync = "always"
+	power.Cluster.PowerFS = true // a file system that can lose unsynced writes
 	power.Needs = append(power.Needs, cluster.CapPowerFail)
 
 	stop := scenario("restart-stop", "all nodes get SIGTERM right after", noResync,

@@ -50,7 +50,8 @@ type rotation struct {
 // have different secrets.
 func Scenario() engine.Scenario {
 	return engine.Scenario{
-		Name: "secret-rotation", Family: "secret-rotation", Only: cluster.Membershipd, Nightly: true, TLS: true, Seconds: 70,
+		Name: "secret-rotation", Family: "secret-rotation", Only: cluster.Membershipd, Nightly: true, Seconds: 70,
+		Cluster: engine.Cluster{TLS: true},
 		Doc: "the route password, a static key and the keys of all nodes are rotated under load, while nodes are killed: " +
 			"writes continue, and the old credentials no longer work",
 		Needs: []cluster.Capability{cluster.CapLifecycle, cluster.CapStorage},

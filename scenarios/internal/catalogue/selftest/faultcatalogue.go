@@ -28,7 +28,8 @@ const (
 // AllFaults injects each fault of the catalogue once, on nodes that the seed chooses.
 func AllFaults() engine.Scenario {
 	return engine.Scenario{
-		Name: EveryFault, Family: "faults", Seconds: 310, Nightly: true, PowerFS: true,
+		Name: EveryFault, Family: "faults", Seconds: 310, Nightly: true,
+		Cluster: engine.Cluster{PowerFS: true},
 		Doc: "each basic fault is injected under load: probes confirm that it takes effect, ends when healed, and affects " +
 			"no other node",
 		Needs: []cluster.Capability{cluster.CapLifecycle, cluster.CapNetwork, cluster.CapStorage, cluster.CapResources,
@@ -80,7 +81,8 @@ func oneFault(d faults.Definition, on faults.Selector) []engine.Step {
 // NoopFaults takes every fault through its stages without injecting it.
 func NoopFaults() engine.Scenario {
 	return engine.Scenario{
-		Name: "noop-faults", Family: "noop-faults", Seconds: 100, PowerFS: true,
+		Name: "noop-faults", Family: "noop-faults", Seconds: 100,
+		Cluster:  engine.Cluster{PowerFS: true},
 		HealthHz: catalogue.ChartHz,
 		Doc: "negative control: the probes of each basic fault run without the fault being injected, and must report " +
 			"it as not active",

@@ -81,10 +81,14 @@ func Scenario(x simulated.Exploration) engine.Scenario {
 	// system that can lose unsynced data, because the explorer may cut the power.
 	s := engine.Scenario{
 		Name: ScenarioName, Family: ScenarioName, Nightly: true, Seconds: 60, Unsampled: true, DiskFaults: true,
-		Doc:     "random faults under light traffic, injected by 'chaos explore'",
-		PowerFS: true,
-		Needs:   []cluster.Capability{cluster.CapLifecycle}, Size: x.Nodes, Replicas: min(x.Nodes, cluster.DefaultSize),
-		Accounts: []string{workload.SystemAccount}, ServerSettings: variant.SettingsOf(x.Variant),
+		Doc: "random faults under light traffic, injected by 'chaos explore'",
+		Cluster: engine.Cluster{
+			PowerFS:        true,
+			Replicas:       min(x.Nodes, cluster.DefaultSize),
+			Accounts:       []string{workload.SystemAccount},
+			ServerSettings: variant.SettingsOf(x.Variant),
+		},
+		Needs: []cluster.Capability{cluster.CapLifecycle}, Size: x.Nodes,
 		Finally:  writeLogins(x, true /* withSystem */),
 		Teardown: []engine.Step{leaks.Teardown()},
 	}
@@ -94,7 +98,7 @@ func Scenario(x simulated.Exploration) engine.Scenario {
 	}
 	if x.Stage == StageScript {
 		if slices.Contains(x.Settings, variant.SecondAccount) {
-			s.Accounts = append(s.Accounts, "PEER") // the name of that second account
+			s.Cluster.Accounts = append(s.Cluster.Accounts, "PEER") // the name of that second account
 		}
 		return scripted(s) // a fixed script replaces the workloads
 	}
@@ -102,8 +106,8 @@ func Scenario(x simulated.Exploration) engine.Scenario {
 	all, _ := makeParts(x, engine.DefaultKind, topology) // s.Steps reports the error
 	for _, p := range all {
 		for _, l := range p.loads {
-			s.FirstAdmins = append(s.FirstAdmins, l.Admins...)
-			s.Accounts = append(s.Accounts, l.Accounts...)
+			s.Cluster.FirstAdmins = append(s.Cluster.FirstAdmins, l.Admins...)
+			s.Cluster.Accounts = append(s.Cluster.Accounts, l.Accounts...)
 		}
 	}
 	s.Steps = func(p *engine.Plan) []engine.Step {
@@ -131,14 +135,14 @@ func Scenario(x simulated.Exploration) engine.Scenario {
 func ScenarioOfPlan(p plan.Plan, x simulated.Exploration) engine.Scenario {
 	p = WithoutSteps(p)
 	s, planPart := p.Scenario(), workloadPart{name: "load"}
-	s.PowerFS = true
+	s.Cluster.PowerFS = true
 	s.Name = ScenarioName
 	s.Unsampled = true
 	s.DiskFaults = true
 	s.Recovery = 0 // end the run if the cluster does not converge in the default time
 	s.Finally = writeLogins(x, HasSystemLogin(p))
 	if HasSystemLogin(p) {
-		s.Accounts = append(s.Accounts, workload.SystemAccount)
+		s.Cluster.Accounts = append(s.Cluster.Accounts, workload.SystemAccount)
 	}
 	s.Steps = func(run *engine.Plan) []engine.Step {
 		planPart.clients, planPart.loads = p.Work(run.Kind)

@@ -44,7 +44,7 @@ func (p Promises) Claims(r *engine.Run, workloadClaims []reports.Claim) []report
 			c.addConsumerClaims(s)
 			c.addStreamClaims(s)
 		}
-		c.addReplicaClaims(cluster.Spec{Config: r.Scenario.Config, Topology: p.Topology}.Encrypted())
+		c.addReplicaClaims(cluster.Spec{Config: r.Scenario.Cluster.Config, Topology: p.Topology}.Encrypted())
 		c.addApplicationClaims()
 		c.addDeliveryGapClaim()
 		c.addFailedPublishClaim()

@@ -152,7 +152,7 @@ func (x Executor) record(s engine.Scenario, run func() (reports.Proof, error)) (
 		Doc:      s.Doc,
 		Variant:  s.Variant(),
 		Seed:     cfg.Seed,
-		Build: reports.Build{Digest: build.Digest, Sync: cmp.Or(s.Sync, cfg.Sync),
+		Build: reports.Build{Digest: build.Digest, Sync: cmp.Or(s.Cluster.Sync, cfg.Sync),
 			FileSystem: string(cfg.FileSystem)},
 		Harness: cfg.Harness,
 		Env:     cfg.Env,
@@ -238,10 +238,10 @@ func (x Executor) job(s engine.Scenario) simulated.Job {
 		job.Experiment = experiment.Experiment
 		job.Files = experiment.Files
 		job.Apps = experiment.Apps
-		job.PlainText = s.Config == nil // a user's configuration decides about TLS itself
+		job.PlainText = s.Cluster.Config == nil // a user's configuration decides about TLS itself
 	}
 	// Pass on the further server builds that the scenario names, such as "v2.14.3".
-	for _, name := range s.Builds {
+	for _, name := range s.Cluster.Builds {
 		if job.Builds == nil {
 			job.Builds = map[string]cluster.Build{}
 		}
