@@ -80,7 +80,7 @@ func TestPlansHaveSeedsOfTheirOwn(t *testing.T) {
 func TestBrokenClusters(t *testing.T) {
 	t.Setenv("TMPDIR", t.TempDir())
 	for _, s := range scenarios.All() {
-		if s.NoCluster {
+		if s.Mode.NoCluster {
 			continue
 		}
 		builds := func(set *engine.Settings) {
@@ -99,7 +99,7 @@ func TestBrokenClusters(t *testing.T) {
 				}
 			}}
 			want := enginetest.ErrBroken.Error()
-			if s.Hosts {
+			if s.Mode.SystemdHosts {
 				want = "the nodes are not hosts"
 			}
 			enginetest.Execute(t.Context(), t, s, b, builds, enginetest.WithHosts(b)).WantInconclusive(t, want)

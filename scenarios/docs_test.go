@@ -52,7 +52,7 @@ func scenarioTable() string {
 			set = "core"
 		}
 		server := cmp.Or(string(s.Only), "any")
-		if s.Control {
+		if s.Mode.NegativeControl {
 			server = "nats-server"
 		}
 		rows[set] += fmt.Sprintf("| `%s` | `%s` | %s | %s | %s |\n", s.Name, s.Family, set, server, s.Doc)

@@ -202,7 +202,7 @@ func LoneLeader() engine.Scenario {
 // loneNodeControl is [LoneLeader] on plain nats-server, where the claim about readiness must fail.
 func loneNodeControl() engine.Scenario {
 	s := LoneLeader()
-	s.Name, s.Family, s.Control, s.Nightly = "lone-node-control", "lone-node-control", true, true
+	s.Name, s.Family, s.Mode.NegativeControl, s.Nightly = "lone-node-control", "lone-node-control", true, true
 	s.Doc = "negative control: on plain nats-server, both peers of the meta leader are killed: " +
 		"the check must detect that its /healthz still returns 200"
 	others := s.Claims

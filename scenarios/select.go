@@ -79,7 +79,7 @@ func unknown(word string, all []engine.Scenario) error {
 // AppliesTo tells whether a run about a kind of build includes the scenario. Negative controls test
 // plain nats-server, and go with runs about membershipd.
 func AppliesTo(kind cluster.Kind, s engine.Scenario) bool {
-	if s.Control {
+	if s.Mode.NegativeControl {
 		return kind == engine.DefaultKind
 	}
 	return s.Only == "" || s.Only == kind

@@ -92,8 +92,9 @@ func listScenarios(cmd *cobra.Command, asJSON, steps bool, seed uint64) error {
 	}
 	var out []listed
 	for _, s := range scenarios.All() {
-		l := listed{Name: s.Name, Family: s.Family, Doc: s.Doc, Only: string(s.Only), Control: s.Control, Seconds: s.Seconds,
-			Needs: []string{}, membershipdOnly: !scenarios.AppliesTo(cluster.NATSServer, s)}
+		l := listed{Name: s.Name, Family: s.Family, Doc: s.Doc, Only: string(s.Only), Seconds: s.Seconds,
+			Control: s.Mode.NegativeControl,
+			Needs:   []string{}, membershipdOnly: !scenarios.AppliesTo(cluster.NATSServer, s)}
 		l.Default = slices.ContainsFunc(daily, func(d engine.Scenario) bool { return d.Name == s.Name })
 		l.Nightly = !l.Default
 		for _, n := range s.Needs {

@@ -84,7 +84,7 @@ func skippedCells(c nightly.Column, proofs []reports.Proof) (cells []reports.Pro
 	// A scenario without a cluster runs Go tests on the build's source. If the source is not available, the runner
 	// removes the scenario from the lists in its own plan, or records it in LeftOut. Keep only those scenarios.
 	withoutSource := slices.DeleteFunc(planned, func(s engine.Scenario) bool {
-		if !s.NoCluster || len(proofs) == 0 {
+		if !s.Mode.NoCluster || len(proofs) == 0 {
 			return true
 		}
 		runPlan := proofs[0].Evidence.Plan // the same in all proofs of a run

@@ -104,7 +104,7 @@ func (b *bisector) choose(name string) error {
 		b.bug = regress.PublishedBug{ID: name, Scenario: list[0]}
 	}
 	sc := b.bug.Scenario
-	if !scenarios.AppliesTo(cluster.NATSServer, sc) || sc.Upgrade || sc.Hosts {
+	if !scenarios.AppliesTo(cluster.NATSServer, sc) || sc.Mode.FromPreviousBuild || sc.Mode.SystemdHosts {
 		return fmt.Errorf("%s does not test one release of nats-server", name)
 	}
 	if b.Backend == "auto" && program.Available() == nil && sc.Applies(cluster.NATSServer, inside.Missing()) == "" {

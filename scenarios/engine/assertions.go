@@ -85,7 +85,7 @@ func (r *Run) assertionsHold(others []reports.Claim) reports.Claim {
 		return ok && (d.Group == "disk" || d.Name == "out-of-descriptors") // no file can be opened then
 	})
 	// Only a run with a failed assertion has the parameter, so that stored proofs keep their claims.
-	loses := r.Scenario.Control && r.assertionFailed() &&
+	loses := r.Scenario.Mode.NegativeControl && r.assertionFailed() &&
 		slices.ContainsFunc(others, func(c reports.Claim) bool { return c.ExpectCode == check.CodeAckedMissing })
 	return Claim("assertions-hold", "No assertion in the server's own code failed.",
 		check.Assertions{DiskFaults: onDisk, OneReplica: r.Scenario.Cluster.Replicas == 1, LosesCommits: loses})

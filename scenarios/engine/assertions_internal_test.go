@@ -32,7 +32,7 @@ func TestOnlyAControlThatMustLoseMayLoseCommits(t *testing.T) {
 		{true, true, check.CodeAckedMissing, false}, // as in stored proofs
 	} {
 		event := history.Event{Kind: check.KindAssertion, Data: map[string]any{check.DataHolds: c.holds}}
-		r := &Run{Scenario: Scenario{Control: c.control},
+		r := &Run{Scenario: Scenario{Mode: Mode{NegativeControl: c.control}},
 			Rec: history.Recorded(&history.History{Events: []history.Event{event}})}
 		params := r.assertionsHold([]reports.Claim{{ExpectCode: c.expects}}).Spec.Params
 		if strings.Contains(string(params), "loses_commits") != c.want {

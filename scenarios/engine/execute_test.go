@@ -396,12 +396,13 @@ func TestApplies(t *testing.T) {
 		"for this kind": {engine.Scenario{Only: cluster.Membershipd}, cluster.Membershipd, nil, ""},
 		"for another kind": {engine.Scenario{Only: cluster.Membershipd}, cluster.NATSServer, missing,
 			"the scenario tests membershipd, not nats-server"},
-		"control has its own": {engine.Scenario{Control: true, Only: cluster.NATSServer}, cluster.Membershipd, nil, ""},
-		"capabilities":        {engine.Scenario{Needs: network}, cluster.Membershipd, nil, ""},
+		"control has its own": {engine.Scenario{Mode: engine.Mode{NegativeControl: true}, Only: cluster.NATSServer},
+			cluster.Membershipd, nil, ""},
+		"capabilities": {engine.Scenario{Needs: network}, cluster.Membershipd, nil, ""},
 		"a missing capability": {engine.Scenario{Needs: network}, cluster.Membershipd, missing,
 			"needs network: there is no wire"},
-		"missing for a control": {engine.Scenario{Control: true, Needs: network}, cluster.Membershipd, missing,
-			"needs network: there is no wire"},
+		"missing for a control": {engine.Scenario{Mode: engine.Mode{NegativeControl: true}, Needs: network},
+			cluster.Membershipd, missing, "needs network: there is no wire"},
 		"another capability only": {engine.Scenario{Needs: network[:1]}, cluster.Membershipd, missing, ""},
 	} {
 		if got := c.s.Applies(c.kind, c.have); got != c.want {

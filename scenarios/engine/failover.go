@@ -41,7 +41,7 @@ func (r *Run) FailoverAfter() time.Duration { return cmp.Or(r.failoverAfter, fai
 func (r *Run) detectFailover(ctx context.Context) error {
 	status := r.Cluster.Nodes()[0].Endpoints().Status
 	// r.builds lists the other builds that steps switch to. Only membershipd has a status URL.
-	mixed := r.Scenario.Upgrade || len(r.builds()) > 0
+	mixed := r.Scenario.Mode.FromPreviousBuild || len(r.builds()) > 0
 	if status == "" || mixed || r.Scenario.OutsideFaults { // an outside fault may already have hit the node
 		return nil
 	}

@@ -49,7 +49,7 @@ func TestCostsAreComparedWithEqualFailover(t *testing.T) {
 		want     time.Duration
 	}{{true, earlier, failover.ShortTimeout}, {true, present, 0}, {false, earlier, 0}} {
 		set := Settings{Build: present, Previous: map[cluster.Kind]cluster.Build{DefaultKind: c.previous}}
-		if got := newRun(Scenario{Metered: c.metered}, set, nil).Build.FailoverAfter; got != c.want {
+		if got := newRun(Scenario{Mode: Mode{MeasuresCost: c.metered}}, set, nil).Build.FailoverAfter; got != c.want {
 			t.Errorf("%#v: got %v", c, got)
 		}
 	}

@@ -31,7 +31,7 @@ func (r *Run) watchMachine(ctx context.Context) error {
 		return nil
 	}
 	dir := "" // where the nodes keep their data, if that is known
-	if r.Scenario.NoCluster {
+	if r.Scenario.Mode.NoCluster {
 		dir = os.TempDir() // Go tests start their own servers there
 	} else if b, ok := r.Settings.Backend.(localData); ok {
 		dir = b.DataDir()

@@ -27,14 +27,14 @@ type Preparation struct {
 // first start, or needs nodes of its own.
 func (s Scenario) Preparation(set Settings) (p Preparation, ok bool) {
 	kind := set.Build.Kind
-	if s.Control {
+	if s.Mode.NegativeControl {
 		kind = cluster.NATSServer
 	}
 	steps := s.Steps(NewPlan(s, kind, set.Seed, set.Full, set.Random))
 	ok = len(steps) > 2 && steps[0].Spec.Verb == verb.Start && len(steps[0].Spec.Target.Nodes) == 0 &&
 		(steps[1].Kind == KindConverge || steps[2].Kind == KindConverge)
 	p = Preparation{
-		Control: s.Control, Upgrade: s.Upgrade,
+		Control: s.Mode.NegativeControl, Upgrade: s.Mode.FromPreviousBuild,
 		TLS:        s.Cluster.TLS,
 		Replicas:   cmp.Or(s.Cluster.Replicas, defaultReplicas),
 		Sync:       cmp.Or(s.Cluster.Sync, set.Sync, "always"),
@@ -46,7 +46,7 @@ func (s Scenario) Preparation(set Settings) (p Preparation, ok bool) {
 // hasUsualNodes reports whether a [Preparation] can describe the scenario's nodes completely.
 func (s Scenario) hasUsualNodes() bool {
 	c := s.Cluster
-	usualShape := s.Size == 0 && s.Spare == 0 && !s.SecondSite && len(s.Topology.Clusters) == 0 && !s.Hosts
+	usualShape := s.Size == 0 && s.Spare == 0 && !s.SecondSite && len(s.Topology.Clusters) == 0 && !s.Mode.SystemdHosts
 	usualServer := c.Config == nil && c.ServerSettings == nil && len(c.Builds) == 0
 	usualDaemon := len(c.FirstAdmins) == 0 && len(c.Flags) == 0 && !c.Websocket && c.FailoverAfter == 0
 	return usualShape && usualServer && usualDaemon
@@ -73,8 +73,9 @@ func Prepare(ctx context.Context, p Preparation, set Settings) (*Prepared, error
 		return nil, fmt.Errorf("prepare a cluster: %w", err)
 	}
 	r := newRun(Scenario{
-		Name: "prepared", Control: p.Control, Upgrade: p.Upgrade,
+		Name:    "prepared",
 		Cluster: Cluster{TLS: p.TLS, Replicas: p.Replicas, Sync: p.Sync, PowerFS: true, FileSystem: p.FileSystem},
+		Mode:    Mode{NegativeControl: p.Control, FromPreviousBuild: p.Upgrade},
 	}, set, rec)
 	first, missing := r.firstBuild()
 	if missing != "" {

@@ -30,8 +30,8 @@ type claimInputs struct {
 
 // SameServer reports whether an upgrade is between two builds of the daemon that embed the same nats-server.
 func (r *Run) SameServer() bool {
-	return r.recordedSameServer ||
-		r.Scenario.Upgrade && r.Build.Embeds != "" && r.Build.Embeds == r.Settings.Previous[r.Build.Kind].Embeds
+	same := r.Build.Embeds != "" && r.Build.Embeds == r.Settings.Previous[r.Build.Kind].Embeds
+	return r.recordedSameServer || r.Scenario.Mode.FromPreviousBuild && same
 }
 
 // Claims returns the claims of a run that has ended, with the inputs that lead to them.

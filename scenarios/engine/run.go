@@ -149,17 +149,17 @@ func record(ctx context.Context, s Scenario, set Settings) (*Run, reports.Eviden
 
 func newRun(s Scenario, set Settings, rec *history.Recorder) *Run {
 	build := set.Build
-	if s.Control {
+	if s.Mode.NegativeControl {
 		build = set.NATSServer
 	}
-	if s.Metered {
+	if s.Mode.MeasuresCost {
 		build.FailoverAfter = failover.CommonTimeout(set.Previous[build.Kind])
 	}
 	build.FailoverAfter = cmp.Or(s.Cluster.FailoverAfter, build.FailoverAfter)
 	return &Run{
 		Plan: NewPlan(s, build.Kind, set.Seed, set.Full, set.Random), Scenario: s, Settings: set, Build: build, Rec: rec,
 		Chosen: map[string][]cluster.NodeID{}, active: map[string]*activeFault{}, started: time.Now(),
-		unwatched: s.NoCluster,
+		unwatched: s.Mode.NoCluster,
 	}
 }
 
@@ -201,7 +201,7 @@ func (r *Run) Count(kind StepKind) (n int) {
 
 // firstBuild is what the nodes run at first, or why there is none.
 func (r *Run) firstBuild() (b cluster.Build, missing string) {
-	if !r.Scenario.Upgrade {
+	if !r.Scenario.Mode.FromPreviousBuild {
 		return r.Build, ""
 	}
 	b, ok := r.Settings.Previous[r.Build.Kind]
@@ -213,7 +213,7 @@ func (r *Run) firstBuild() (b cluster.Build, missing string) {
 
 // upgradedFrom returns [reports.Evidence.UpgradedFrom].
 func (r *Run) upgradedFrom() string {
-	if from := r.Settings.Previous[r.Build.Kind]; r.Scenario.Upgrade && from.StandsInFor == "" {
+	if from := r.Settings.Previous[r.Build.Kind]; r.Scenario.Mode.FromPreviousBuild && from.StandsInFor == "" {
 		return from.Digest
 	}
 	return ""
@@ -300,7 +300,7 @@ func (r *Run) run(ctx context.Context, first cluster.Build) {
 		r.fail(machineErrorPrefix, err)
 		return
 	}
-	if r.Scenario.NoCluster {
+	if r.Scenario.Mode.NoCluster {
 		if r.runAllSteps(ctx) {
 			r.Rec.Mark(stepsDone)
 		}
@@ -392,7 +392,7 @@ func (r *Run) createCluster(ctx context.Context, first cluster.Build) error {
 		}
 	}
 	if set.Backend.Capabilities().Missing(cluster.CapPowerFail) == "" {
-		spec.PowerFS, spec.FileSystem, spec.CacheDirs = nodes.PowerFS, s.fileSystem(set), !s.Metered
+		spec.PowerFS, spec.FileSystem, spec.CacheDirs = nodes.PowerFS, s.fileSystem(set), !s.Mode.MeasuresCost
 	}
 	users, err := addUsers(&spec, s.accounts(r.Steps))
 	if err != nil {

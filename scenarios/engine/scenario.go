@@ -51,16 +51,6 @@ type Scenario struct {
 	Only    cluster.Kind         // the one kind of build that it applies to; "" for all
 	Nightly bool                 // it runs only when it is named, and in full runs
 
-	// Control makes it a negative control: it runs against plain nats-server, of the version that
-	// membershipd embeds.
-	Control bool
-	Upgrade bool // nodes start with the previous build, see Settings.Previous
-	Hosts   bool // it needs hosts with systemd on which nothing is installed, see Settings.Hosts
-	// NoCluster says that the steps examine the build in another way. Run.Cluster and Run.Env are nil.
-	NoCluster bool
-	// Metered says that the steps compare what real processes use with Settings.Previous. A simulation has none.
-	Metered bool
-
 	Size       int              // nodes; 0 means 3
 	Spare      int              // further nodes that can join later, see [cluster.Resizable]
 	SecondSite bool             // the nodes in [SecondSite] are a cluster that can mirror streams, see [Run.SiteKey]
@@ -93,6 +83,8 @@ type Scenario struct {
 	Load Load
 
 	Cluster Cluster
+
+	Mode Mode
 }
 
 // Load says how much of the test machine a scenario's cluster needs.
@@ -145,6 +137,23 @@ type Cluster struct {
 	Flags []string
 }
 
+// Mode marks a scenario that does not simply run the build under test on the chosen backend.
+type Mode struct {
+	// NegativeControl runs plain nats-server instead, at the version that membershipd embeds. Such a scenario has a
+	// claim that must fail, which shows that the checker detects the problem that membershipd solves.
+	NegativeControl bool
+	// FromPreviousBuild starts the nodes with [Settings.Previous], so that the steps can upgrade them.
+	FromPreviousBuild bool
+	// SystemdHosts replaces the nodes with empty hosts that run systemd, on which the steps install the daemon.
+	SystemdHosts bool
+	// NoCluster creates no nodes, because the steps check the build in another way, such as by running its Go tests.
+	// Run.Cluster and Run.Env are nil.
+	NoCluster bool
+	// MeasuresCost says that the steps compare the build's resource use with that of [Settings.Previous]. That needs
+	// real processes, so the scenario does not run in the simulation.
+	MeasuresCost bool
+}
+
 // Layout returns Topology, or the one that Size, Spare, SecondSite and Names are short for.
 func (s Scenario) Layout() cluster.Topology {
 	spec := cluster.Spec{Topology: s.Topology, Size: s.Size, Spare: s.Spare, Names: s.Names}
@@ -156,7 +165,7 @@ func (s Scenario) Layout() cluster.Topology {
 
 // Variant tells the bundle of a negative control from the others.
 func (s Scenario) Variant() string {
-	if s.Control {
+	if s.Mode.NegativeControl {
 		return string(cluster.NATSServer)
 	}
 	return ""
@@ -244,7 +253,7 @@ func NewPlan(s Scenario, kind cluster.Kind, seed uint64, full bool, random Rando
 // Applies returns why a scenario cannot run against this kind of build with these capabilities, or
 // "".
 func (s Scenario) Applies(kind cluster.Kind, have cluster.Capabilities) string {
-	if s.Control {
+	if s.Mode.NegativeControl {
 		kind = cluster.NATSServer
 	}
 	if s.Only != "" && s.Only != kind {

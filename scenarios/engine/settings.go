@@ -89,7 +89,7 @@ func (set Settings) Command(scenario string) string {
 func (set Settings) withHosts(ctx context.Context, s Scenario) (_ Settings, done func(), missing string) {
 	done = func() {}
 	switch {
-	case !s.Hosts || s.Applies(set.Build.Kind, cluster.Capabilities{}) != "":
+	case !s.Mode.SystemdHosts || s.Applies(set.Build.Kind, cluster.Capabilities{}) != "":
 		return set, done, ""
 	case set.Hosts == nil:
 		return set, done, "needs hosts with systemd, which run in containers: no container engine is available"

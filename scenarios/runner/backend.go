@@ -161,13 +161,13 @@ func Cannot(name string, sc engine.Scenario) string {
 	switch {
 	case b.Name == "":
 		return fmt.Sprintf("no backend is called %q", name)
-	case sc.NoCluster && b.Simulated:
+	case sc.Mode.NoCluster && b.Simulated:
 		return errNoGoTests.Error()
-	case sc.Metered && b.Simulated:
+	case sc.Mode.MeasuresCost && b.Simulated:
 		return errNotMetered.Error()
-	case sc.Hosts && b.OpenHosts == nil:
+	case sc.Mode.SystemdHosts && b.OpenHosts == nil:
 		return "needs hosts with systemd, which run in containers"
-	case sc.Hosts && b.WhyNoHosts() != "":
+	case sc.Mode.SystemdHosts && b.WhyNoHosts() != "":
 		return b.WhyNoHosts()
 	}
 	return sc.Applies(cmp.Or(sc.Only, engine.DefaultKind), b.Missing())
@@ -217,7 +217,7 @@ func (s *session) meetNeeds() {
 // The FUSE file system counts the syncs. A scenario that measures costs also runs without FUSE and leaves those figures
 // out, so in such containers a build that syncs twice as often would pass the gate.
 func onlyProcessesCountSyncs(sc engine.Scenario, containersLack, processesLack cluster.Capabilities) string {
-	if !sc.Metered || !sc.Cluster.PowerFS || processesLack.Missing(cluster.CapPowerFail) != "" {
+	if !sc.Mode.MeasuresCost || !sc.Cluster.PowerFS || processesLack.Missing(cluster.CapPowerFail) != "" {
 		return ""
 	}
 	return containersLack.Missing(cluster.CapPowerFail)

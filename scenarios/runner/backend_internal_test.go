@@ -35,7 +35,7 @@ func TestCostMovesToProcessesToCountSyncs(t *testing.T) {
 		t.Errorf("with FUSE for child processes only: got %q, want %q", got, why)
 	}
 	unmetered := cost.Scenario()
-	unmetered.Metered = false
+	unmetered.Mode.MeasuresCost = false
 	for name, got := range map[string]string{
 		"containers have FUSE":          onlyProcessesCountSyncs(cost.Scenario(), nil, nil),
 		"neither backend has FUSE":      onlyProcessesCountSyncs(cost.Scenario(), noFUSE, noFUSE),

@@ -98,7 +98,9 @@ func (s *session) buildHelpers(ctx context.Context, opts program.Options, powerF
 
 // sayMissingHistory tells before the first build that the daemon's upgrade cannot begin with the last release.
 func (s *session) sayMissingHistory(ctx context.Context) {
-	upgrades := slices.ContainsFunc(s.list, func(sc engine.Scenario) bool { return sc.Upgrade && !sc.Control })
+	upgrades := slices.ContainsFunc(s.list, func(sc engine.Scenario) bool {
+		return sc.Mode.FromPreviousBuild && !sc.Mode.NegativeControl
+	})
 	if !upgrades || s.kind != engine.DefaultKind || s.opts.Previous != "" {
 		return
 	}
@@ -111,7 +113,8 @@ func (s *session) sayMissingHistory(ctx context.Context) {
 func (s *session) buildPrevious(ctx context.Context) error {
 	say := func(text string) { s.note("%s", text) }
 	toBuildUnderTest := func(sc engine.Scenario) bool {
-		return sc.Metered || sc.Upgrade && (!sc.Control || s.cfg.NATSServer.Kind == s.cfg.Build.Kind)
+		return sc.Mode.MeasuresCost ||
+			sc.Mode.FromPreviousBuild && (!sc.Mode.NegativeControl || s.cfg.NATSServer.Kind == s.cfg.Build.Kind)
 	}
 	switch {
 	case s.opts.Previous != "" && slices.ContainsFunc(s.list, toBuildUnderTest):

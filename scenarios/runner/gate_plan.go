@@ -36,7 +36,7 @@ func (s *session) planForGate(ctx context.Context) (reports.Plan, error) {
 	for _, sc := range scenarios.All() {
 		switch {
 		case !scenarios.AppliesTo(s.kind, sc): // it is for another kind of server
-		case sc.Metered && s.backend().Simulated: // it measures what real processes use
+		case sc.Mode.MeasuresCost && s.backend().Simulated: // it measures what real processes use
 			if err := s.excludeScenario(&p, sc.Name, noConsequence, errNotMetered); err != nil {
 				return p, err
 			}

@@ -79,7 +79,7 @@ func (s *session) printPlans() error {
 	var errs []error
 	for _, sc := range s.list {
 		own := s.kind
-		if sc.Control {
+		if sc.Mode.NegativeControl {
 			own = cluster.NATSServer
 		}
 		p := planned{Scenario: sc.Name, Doc: sc.Doc, SUT: o.SUT, Seed: o.Seed, Waits: map[int][]string{}}

@@ -38,7 +38,7 @@ func TestFoundingFamiliesRunAndReportFirst(t *testing.T) {
 }
 
 func TestEarlySummaryShowsAStalledAttemptUntilItsRerunEnds(t *testing.T) {
-	sc := engine.Scenario{Name: "stalls", Family: "node-kill", NoCluster: true,
+	sc := engine.Scenario{Name: "stalls", Family: "node-kill", Mode: engine.Mode{NoCluster: true},
 		Steps:  func(*engine.Plan) []engine.Step { return nil },
 		Claims: func(*engine.Run) []reports.Claim { return nil }}
 	set := enginetest.Settings(t, &enginetest.Backend{T: t})
@@ -70,7 +70,7 @@ func TestEarlySummaryShowsAStalledAttemptUntilItsRerunEnds(t *testing.T) {
 
 func TestFoundingScenariosNeedOnlyTheBuildUnderTest(t *testing.T) {
 	for _, s := range scenarios.All() {
-		if label.IsCore(s) && (s.Control || s.Cluster.PowerFS || s.Upgrade) {
+		if label.IsCore(s) && (s.Mode.NegativeControl || s.Cluster.PowerFS || s.Mode.FromPreviousBuild) {
 			t.Errorf("%s needs a program that a run of the founding families does not build", s.Name)
 		}
 	}

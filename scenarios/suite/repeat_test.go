@@ -33,7 +33,7 @@ func fated(fates ...fate) engine.Scenario {
 	})
 	inTime := engine.Claim("in-time", "The wait ends in time.",
 		check.Measured{Names: []string{"wait"}, Bounds: []check.Bound{check.Exactly(check.FigureFailed, 0)}})
-	return engine.Scenario{Name: "fated", Family: "fated", Doc: "one wait", NoCluster: true,
+	return engine.Scenario{Name: "fated", Family: "fated", Doc: "one wait", Mode: engine.Mode{NoCluster: true},
 		Steps:  func(*engine.Plan) []engine.Step { return []engine.Step{wait} },
 		Claims: func(*engine.Run) []reports.Claim { return []reports.Claim{inTime} }}
 }

@@ -116,7 +116,7 @@ func runWorkaroundMutant(ctx context.Context, o runner.Options, m regressions.Mu
 // checkWorkaroundMutant counts any failure of the mutant's claims as catching it. A cluster that served no operation
 // does not count, because the daemon may simply have refused to start with the workaround off.
 func checkWorkaroundMutant(m regressions.Mutant, p reports.Proof) regress.Finding {
-	if p.Ops == 0 && !m.Scenario.NoCluster {
+	if p.Ops == 0 && !m.Scenario.Mode.NoCluster {
 		return regress.Finding{Outcome: regress.NotReproduced, Reason: p.Why}
 	}
 	// Take the codes from the proof itself, so that whichever code a claim failed with matches.
@@ -139,7 +139,7 @@ func workaroundScore(tried []regress.SeededBug, rows []mutantRow) string {
 		case !ok: // an ordinary seeded bug
 		case !slices.ContainsFunc(rows, func(r mutantRow) bool { return r.Bug == bug.Name && r.Caught }):
 			missed = append(missed, m.Workaround)
-		case m.Scenario.NoCluster:
+		case m.Scenario.Mode.NoCluster:
 			byTest++
 		default:
 			byScript++

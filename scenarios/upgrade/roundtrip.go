@@ -58,12 +58,13 @@ const (
 // Scenario returns the plan and the claims.
 func (o RoundTrip) Scenario() engine.Scenario {
 	return engine.Scenario{
-		Name: "upgrade", Family: "upgrade", Only: cluster.NATSServer, Upgrade: true, Seconds: 60 + 40*o.Size,
+		Name: "upgrade", Family: "upgrade", Only: cluster.NATSServer, Seconds: 60 + 40*o.Size,
 		Doc: fmt.Sprintf("every node is upgraded from %s to %s under load, then downgraded: no acknowledged write is lost, "+
 			"and writes continue", o.From, o.To),
 		Needs: []cluster.Capability{cluster.CapLifecycle, cluster.CapStorage},
 		Size:  o.Size, Names: o.Names, Steps: o.steps, Claims: o.claims,
 		Cluster: engine.Cluster{Config: o.Config},
+		Mode:    engine.Mode{FromPreviousBuild: true},
 		Command: func(engine.Settings) string { return o.Command },
 	}
 }

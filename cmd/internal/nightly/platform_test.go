@@ -32,7 +32,7 @@ func TestBuiltInPlanSkipsExactlyWhatAPlatformLacks(t *testing.T) {
 			var want []string
 			all, _ := c.SplitByPlatform("")
 			for _, s := range all {
-				if s.Hosts && mac || slices.ContainsFunc(s.Needs, func(c cluster.Capability) bool { return lacks[c] }) {
+				if s.Mode.SystemdHosts && mac || slices.ContainsFunc(s.Needs, func(c cluster.Capability) bool { return lacks[c] }) {
 					want = append(want, s.Name)
 				}
 			}

@@ -70,7 +70,7 @@ func checkDescription(t *testing.T, s engine.Scenario) {
 		t.Errorf("the name %q or the family %q is empty, or cannot be a folder and a word on the command line", s.Name,
 			s.Family)
 	}
-	if s.Doc == "" || s.Seconds <= 0 || len(s.Needs) == 0 && !s.NoCluster || len(Kinds(s)) == 0 {
+	if s.Doc == "" || s.Seconds <= 0 || len(s.Needs) == 0 && !s.Mode.NoCluster || len(Kinds(s)) == 0 {
 		t.Errorf("no description, expected duration or capability, or it applies to no kind of build: %+v", s)
 	}
 }
@@ -120,7 +120,7 @@ func (p plan) checkClaims() {
 			p.errorf("%s is satisfied although nothing happened: %v %s (%v)", c.ID, res.Verdict, res.Reason, err)
 		}
 	}
-	if len(p.claims) == 0 || p.Scenario.Control && controls == 0 {
+	if len(p.claims) == 0 || p.Scenario.Mode.NegativeControl && controls == 0 {
 		p.errorf("%d claims, %d of them negative controls", len(p.claims), controls)
 	}
 }

@@ -88,10 +88,11 @@ func AgedStore() engine.Scenario {
 		Name: "aged-store", Family: "aged-store", Nightly: true, Seconds: 120,
 		Doc: "this build and plain nats-server go through many bucket overwrites, a backlog and a restart, at two store " +
 			"sizes: disk usage, idle disk reads, CPU time and memory stay within their budgets",
-		Needs:   []cluster.Capability{cluster.CapLifecycle, cluster.CapStorage},
-		Metered: true, Load: engine.Exclusive, Unsampled: true,
+		Needs: []cluster.Capability{cluster.CapLifecycle, cluster.CapStorage},
+		Load:  engine.Exclusive, Unsampled: true,
 		// The server compacts blocks at the sync interval; with "always", only every two minutes.
 		Cluster: engine.Cluster{TLS: true, Sync: "3s"},
+		Mode:    engine.Mode{MeasuresCost: true},
 		Steps:   agedSteps,
 		Claims:  agedClaims,
 	}

@@ -51,10 +51,11 @@ func scenario(recorded func() (recordedCosts, error)) engine.Scenario {
 		Doc: "this build and the previous release run the same operations: this build stays within the limits for extra " +
 			"resource use, has no leaks, and changes no flag default unless the change is recorded",
 		Needs: []cluster.Capability{cluster.CapLifecycle},
-		// The scenario measures real processes (Metered), so no other cluster may share the machine (Exclusive). No claim
-		// needs polls of the health endpoints (Unsampled).
-		Metered: true, Load: engine.Exclusive, Unsampled: true,
+		// The scenario measures real processes, so no other cluster may share the machine. No claim needs polls of the
+		// health endpoints.
+		Load: engine.Exclusive, Unsampled: true,
 		Cluster: engine.Cluster{PowerFS: true, TLS: true, Sync: "always", Accounts: []string{workload.SystemAccount}},
+		Mode:    engine.Mode{MeasuresCost: true},
 		Steps: func(*engine.Plan) []engine.Step {
 			both := &comparison{}
 			leaks := &leakSearch{}

@@ -71,8 +71,9 @@ func untilAllHaveSynced() []engine.Step {
 // powerFailureControl shows what a sync interval costs.
 func powerFailureControl() engine.Scenario {
 	return engine.Scenario{
-		Name: "power-failure-control", Family: "power-failure", Control: true, Seconds: 65,
+		Name: "power-failure-control", Family: "power-failure", Seconds: 65,
 		Cluster:  engine.Cluster{PowerFS: true, Sync: longInterval},
+		Mode:     engine.Mode{NegativeControl: true},
 		HealthHz: catalogue.ChartHz,
 		Doc: "negative control: when all nodes lose power, plain nats-server, which syncs only at an interval, must " +
 			"lose acknowledged messages",
@@ -132,7 +133,7 @@ func powerFailureOne() engine.Scenario {
 // powerFailureOneControl is powerFailureOne on plain nats-server with a sync interval.
 func powerFailureOneControl() engine.Scenario {
 	s := powerFailureOne()
-	s.Name, s.Only, s.Control, s.Cluster.Sync = "power-failure-one-control", "", true, longInterval
+	s.Name, s.Only, s.Mode.NegativeControl, s.Cluster.Sync = "power-failure-one-control", "", true, longInterval
 	s.Seconds = 90
 	s.Doc = "negative control: under the faults of power-failure-one, plain nats-server, which syncs only at an " +
 		"interval, must lose acknowledged messages"

@@ -34,7 +34,7 @@ func MeasuresFailover(s engine.Scenario) bool {
 
 // StartsEarly reports whether a scenario starts right after the core scenarios. That applies to scenarios without a
 // cluster, which run Go tests, because those tests catch most bad builds.
-func StartsEarly(s engine.Scenario) bool { return s.NoCluster }
+func StartsEarly(s engine.Scenario) bool { return s.Mode.NoCluster }
 
 // Of returns the labels that all specs of a scenario have.
 func Of(s engine.Scenario) []string {

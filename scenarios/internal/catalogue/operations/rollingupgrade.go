@@ -20,13 +20,14 @@ const restartedOnly = "restarted-only"
 // plain nats-server the newer version takes over the stores of the older one.
 func RollingUpgrade(plain bool) engine.Scenario {
 	s := engine.Scenario{
-		Name: "rolling-upgrade", Family: "rolling-upgrade", Upgrade: true, Seconds: 35,
+		Name: "rolling-upgrade", Family: "rolling-upgrade", Seconds: 35,
+		Mode: engine.Mode{FromPreviousBuild: true},
 		Doc: "every node is upgraded from the previous build under load, the meta leader last: " +
 			"no acknowledged write is lost, and writes continue",
 		Needs: []cluster.Capability{cluster.CapLifecycle},
 	}
 	if plain {
-		s.Name, s.Control, s.Nightly = "rolling-upgrade-plain", true, true
+		s.Name, s.Mode.NegativeControl, s.Nightly = "rolling-upgrade-plain", true, true
 		s.Doc = "plain nats-server is upgraded to the next minor version under load, one node at a time: " +
 			"no acknowledged write is lost, and writes continue"
 	}

@@ -54,9 +54,10 @@ type hosts interface {
 // Scenario is the rehearsal. Its steps are the tasks of the runbook.
 func Scenario() engine.Scenario {
 	return engine.Scenario{
-		Name: "deploy-rehearsal", Family: "deploy-rehearsal", Only: cluster.Membershipd, Hosts: true, Nightly: true,
+		Name: "deploy-rehearsal", Family: "deploy-rehearsal", Only: cluster.Membershipd, Nightly: true,
 		SecondSite: true, Seconds: 900, Revision: safeDefaultsRevision,
 		Cluster: engine.Cluster{Replicas: 1},
+		Mode:    engine.Mode{SystemdHosts: true},
 		Doc: "the deploy kit's commands work on hosts with systemd: installation, first start, users, scaling, " +
 			"upgrade, certificates, a failed host, a failed disk, single sign-on, secret rotation, adding and removing a " +
 			"node, a second site, backup and restore, and loss of quorum",

@@ -40,7 +40,8 @@ const (
 // the current scripts. One node goes first and is rolled back, as a cautious administrator would do it.
 func Upgrade() engine.Scenario {
 	return engine.Scenario{
-		Name: "deploy-upgrade", Family: "deploy-rehearsal", Only: cluster.Membershipd, Hosts: true, Nightly: true,
+		Name: "deploy-upgrade", Family: "deploy-rehearsal", Only: cluster.Membershipd, Nightly: true,
+		Mode:    engine.Mode{SystemdHosts: true},
 		Seconds: 300,
 		Doc: "hosts that the last release's deploy kit installed are upgraded under load with the current kit: users, " +
 			"messages, consumers, keys and objects survive, and writes continue",

@@ -130,9 +130,10 @@ func FaultVariants() engine.Scenario { return faultVariants(laterVariants()) }
 
 func faultVariants(later []variant) engine.Scenario {
 	return engine.Scenario{
-		// Control runs the scenario against plain nats-server.
-		Name: "fault-variants", Family: "faults", Seconds: 160, Nightly: true, Control: true,
+		// NegativeControl runs the scenario against plain nats-server.
+		Name: "fault-variants", Family: "faults", Seconds: 160, Nightly: true,
 		Cluster: engine.Cluster{PowerFS: true},
+		Mode:    engine.Mode{NegativeControl: true},
 		Doc: "faults are injected into gateways, leaf node connections, client connections and files: " +
 			"probes detect each fault while it is injected, and only then",
 		Topology: variantTopology(), Needs: []cluster.Capability{cluster.CapLifecycle, cluster.CapPartition},

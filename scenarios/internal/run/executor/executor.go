@@ -142,7 +142,7 @@ func (x Executor) execute(ctx context.Context, s engine.Scenario, progress func(
 func (x Executor) record(s engine.Scenario, run func() (reports.Proof, error)) (reports.Proof, error) {
 	cfg := x.Config
 	build := cfg.Build
-	if s.Control { // a negative control runs against plain nats-server
+	if s.Mode.NegativeControl { // a negative control runs against plain nats-server
 		build = cfg.NATSServer
 	}
 	return reports.RecordAttempt(cfg.OutDir, reports.Evidence{

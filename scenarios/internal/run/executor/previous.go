@@ -22,11 +22,11 @@ import (
 // run. say receives progress messages.
 func AddPrevious(ctx context.Context, cfg *suite.Config, s engine.Scenario, say func(string)) string {
 	current := cfg.Build
-	if s.Control { // a negative control runs against plain nats-server
+	if s.Mode.NegativeControl { // a negative control runs against plain nats-server
 		current = cfg.NATSServer
 	}
 	built := slices.ContainsFunc(cfg.Previous, func(p suite.Binary) bool { return p.Kind == current.Kind })
-	needed := s.Upgrade || s.Metered // Metered marks a cost measurement
+	needed := s.Mode.FromPreviousBuild || s.Mode.MeasuresCost
 	if !needed || built {
 		return ""
 	}

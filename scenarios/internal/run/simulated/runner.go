@@ -222,7 +222,7 @@ func (r *Runner) start(ctx context.Context, s engine.Scenario, job Job) (*simula
 	if err != nil {
 		return nil, nil, err
 	}
-	w.Executables = s.Upgrade
+	w.Executables = s.Mode.FromPreviousBuild
 	return w, harness, harness.Start()
 }
 
