@@ -60,12 +60,11 @@ func dataplaneFailover(name, what string, fault faults.Constructor, fast fastGap
 		catalogue.Phase(name+"-leader", fault, catalogue.OrdersLeader())
 	return engine.Scenario{
 		Name: "dataplane-" + name, Family: "dataplane-failover", Seconds: 20,
-		HealthHz: catalogue.ChartHz,
+		// With fewer operations, the pauses between them are longer than a failover.
+		Observe: engine.Observe{HealthHz: catalogue.ChartHz, MinDensity: 1},
 		Doc: fmt.Sprintf("a stream follower %s, then the stream leader, with eight kinds of client connected: "+
 			"every client fails over to another node, and consumers skip no message", what),
 		Needs: []cluster.Capability{cluster.CapLifecycle},
-		// With fewer operations, the pauses between them are longer than a failover.
-		MinDensity: 1,
 		Steps: func(p *engine.Plan) []engine.Step {
 			return catalogue.UnderLoad(failingOverQuickly(p, dataplaneClients()), slices.Concat(
 				follower.StepsFromInjection(catalogue.AwaitInFlightReplies()),

@@ -50,7 +50,7 @@ func coldStart() engine.Scenario {
 	var empty, later []startCase
 	return engine.Scenario{
 		Name: "cold-start", Family: "cold-start", Seconds: 75,
-		HealthHz: catalogue.ChartHz,
+		Observe: engine.Observe{HealthHz: catalogue.ChartHz},
 		Doc: "the nodes start in different orders and with different delays, after clean stops, kills and a wiped disk: " +
 			"the cluster recovers by itself, with all its data",
 		Needs: []cluster.Capability{cluster.CapLifecycle, cluster.CapStorage},

@@ -24,7 +24,8 @@ const (
 // nodeKill kills leaders and followers in turn.
 func nodeKill() engine.Scenario {
 	return engine.Scenario{
-		Name: "node-kill", Family: "node-kill", Seconds: 40, MinDensity: 0.5,
+		Name: "node-kill", Family: "node-kill", Seconds: 40,
+		Observe: engine.Observe{MinDensity: 0.5},
 		Doc: "the stream leader, the meta leader and a follower are killed in turn, first with time to recover between " +
 			"kills and then without: no acknowledged write is lost, and writes continue",
 		Needs: []cluster.Capability{cluster.CapLifecycle},

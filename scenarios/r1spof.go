@@ -86,8 +86,9 @@ func r1SPOF() engine.Scenario {
 // r1ToR3 scales the buckets up in place. The same kill is then survived.
 func r1ToR3() engine.Scenario {
 	return engine.Scenario{
-		Name: "r1-to-r3", MinDensity: 0.25, Family: "r1-spof", Only: cluster.Membershipd, Seconds: 30,
+		Name: "r1-to-r3", Family: "r1-spof", Only: cluster.Membershipd, Seconds: 30,
 		Cluster: engine.Cluster{Replicas: 1},
+		Observe: engine.Observe{MinDensity: 0.25},
 		Load:    engine.Light,
 		Doc: "membershipd's buckets are scaled from R1 to R3 under load, and all nodes are killed: " +
 			"no data is lost, and losing one node no longer stops the control plane",

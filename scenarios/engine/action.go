@@ -117,7 +117,7 @@ func (r *Run) runOperatorAction(ctx context.Context, label string, f faults.Faul
 	// unless the caller injects further faults that the engine does not know of (OutsideFaults).
 	action, ok := f.(interface{ HeldAlready() bool })
 	changedNothing := ok && err == nil && action.HeldAlready()
-	if changedNothing && !r.Scenario.OutsideFaults {
+	if changedNothing && !r.Scenario.Observe.OutsideFaults {
 		r.NotExamined(fmt.Sprintf("The effect of %s %s: there was nothing for it to change.", label, f.Name()))
 	}
 

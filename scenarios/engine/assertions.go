@@ -80,7 +80,7 @@ func (r *Run) assertionFailed() (found bool) {
 
 // assertionsHold is a claim of every scenario whose daemons report assertions.
 func (r *Run) assertionsHold(others []reports.Claim) reports.Claim {
-	onDisk := r.Scenario.DiskFaults || slices.ContainsFunc(r.Steps, func(s Step) bool {
+	onDisk := r.Scenario.Observe.DiskFaults || slices.ContainsFunc(r.Steps, func(s Step) bool {
 		d, ok := faults.Lookup(s.Fault)
 		return ok && (d.Group == "disk" || d.Name == "out-of-descriptors") // no file can be opened then
 	})

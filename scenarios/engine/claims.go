@@ -37,7 +37,7 @@ func Converged(r *Run) reports.Claim {
 		c.Buckets = -1
 		text = "The cluster recovered every time: all nodes were ready, and all replicas were current and identical."
 	}
-	if s := r.Scenario.Uneven; s != "" {
+	if s := r.Scenario.Observe.UnevenStream; s != "" {
 		text += " The replicas of " + s + " need only end at the same sequence."
 	}
 	return Claim("converged", text, c)

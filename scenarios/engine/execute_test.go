@@ -424,7 +424,7 @@ func TestRecovery(t *testing.T) {
 			later = true
 			return nil
 		}))
-	s.Recovery = 2 * time.Second // the first start must take less
+	s.Observe.ConvergeTimeout = 2 * time.Second // the first start must take less
 	got := enginetest.Execute(t.Context(), t, s, &enginetest.Backend{T: t})
 	if !later || len(got.Evidence.Errors) > 0 {
 		t.Errorf("a later step ran: %t; errors %q", later, got.Evidence.Errors)

@@ -22,7 +22,7 @@ const ExitsClaim = "no-unplanned-exit"
 const exitSlack = 2 * time.Second
 
 // NoUnplannedExit claims that the plan caused every exit of a server. The engine adds it to every
-// scenario without [Scenario.OutsideFaults].
+// scenario without [Observe.OutsideFaults].
 func NoUnplannedExit(r *Run) reports.Claim {
 	return Claim(ExitsClaim,
 		"No server panicked, hung during shutdown, or exited for a reason that the scenario's steps do not explain.",
@@ -58,7 +58,7 @@ func (r *Run) watchMembers() {
 }
 
 // endsWithStop reports whether the daemons get SIGTERM at the end, and not SIGKILL.
-func (r *Run) endsWithStop() bool { return !r.unwatched && !r.Scenario.KillAtEnd }
+func (r *Run) endsWithStop() bool { return !r.unwatched && !r.Scenario.Observe.KillAtEnd }
 
 // freeze keeps the daemons from changing their files. They get no chance to flush anything.
 func (r *Run) freeze(ctx context.Context) {
@@ -99,7 +99,7 @@ func (r *Run) endDaemons(ctx context.Context, cutShort bool) {
 	case r.unwatched:
 		r.NotExamined("Whether a server panicked or exited by itself: this backend does not record exits.")
 		return
-	case r.Scenario.KillAtEnd:
+	case r.Scenario.Observe.KillAtEnd:
 		r.NotExamined("Whether the servers can stop at the end of the run: they were killed.")
 	case !cutShort:
 		r.stopAtEnd(ctx)
@@ -123,7 +123,7 @@ func (r *Run) recordExits(ctx context.Context) {
 }
 
 // claimsExits reports whether the engine adds [NoUnplannedExit].
-func (r *Run) claimsExits() bool { return !r.unwatched && !r.Scenario.OutsideFaults }
+func (r *Run) claimsExits() bool { return !r.unwatched && !r.Scenario.Observe.OutsideFaults }
 
 // firstUnplannedExit returns when a server first ended against the plan.
 func (r *Run) firstUnplannedExit() (at int64, found bool) {

@@ -71,7 +71,7 @@ func TestPlannedExitsPass(t *testing.T) {
 func TestOutsideFaultsLeaveTheClaimToTheCaller(t *testing.T) {
 	t.Setenv("TMPDIR", t.TempDir())
 	s := enginetest.Scenario(engine.StartAll(), exitN2(2, crashOutput), burn())
-	s.OutsideFaults = true
+	s.Observe.OutsideFaults = true
 	got := enginetest.Execute(t.Context(), t, s, &enginetest.Backend{T: t})
 	got.WantInconclusive(t, onFire)
 	if slices.ContainsFunc(got.Claims, func(c reports.ClaimResult) bool { return c.Claim.ID == engine.ExitsClaim }) {

@@ -42,7 +42,7 @@ func (r *Run) detectFailover(ctx context.Context) error {
 	status := r.Cluster.Nodes()[0].Endpoints().Status
 	// r.builds lists the other builds that steps switch to. Only membershipd has a status URL.
 	mixed := r.Scenario.Mode.FromPreviousBuild || len(r.builds()) > 0
-	if status == "" || mixed || r.Scenario.OutsideFaults { // an outside fault may already have hit the node
+	if status == "" || mixed || r.Scenario.Observe.OutsideFaults { // an outside fault may already have hit the node
 		return nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, healthyTimeout)

@@ -315,7 +315,7 @@ func (r *Run) run(ctx context.Context, first cluster.Build) {
 	}
 	defer r.removeCluster(ctx)
 	r.recordTopology()
-	if !r.Scenario.Unsampled {
+	if !r.Scenario.Observe.Unsampled {
 		r.startSampler(ctx)
 	}
 	var teardown []Step
@@ -456,7 +456,7 @@ func (r *Run) seedFile() ([]byte, error) {
 }
 
 func (r *Run) startSampler(ctx context.Context) {
-	w := &sampler.Health{Hz: cmp.Or(r.Scenario.HealthHz, healthHz)}
+	w := &sampler.Health{Hz: cmp.Or(r.Scenario.Observe.HealthHz, healthHz)}
 	if err := w.Setup(ctx, r.Env); err != nil {
 		r.fail("start the health sampler", err)
 		return

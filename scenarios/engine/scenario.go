@@ -55,27 +55,10 @@ type Scenario struct {
 	Spare      int              // further nodes that can join later, see [cluster.Resizable]
 	SecondSite bool             // the nodes in [SecondSite] are a cluster that can mirror streams, see [Run.SiteKey]
 	Names      []cluster.NodeID // of the nodes, see [cluster.Spec]; nil means n1, n2, ...
-	HealthHz   float64          // polls per second of each health endpoint; 0 means 12
-	Unsampled  bool             // no claim needs polls of the health endpoints, or logins
-	DiskFaults bool             // disks fail on purpose, though no step says so
-	MinDensity float64          // the least Settings.Density, for a scenario that needs much traffic
 
 	// Topology is the shape of the deployment. Size, Spare, SecondSite and Names are short ways to
 	// write one.
 	Topology cluster.Topology
-
-	// OutsideFaults says that faults are injected which the engine does not know of. The caller adds them
-	// to the history, and makes the claim [NoUnplannedExit] itself.
-	OutsideFaults bool
-	// KillAtEnd kills the daemons at the end. Otherwise they get SIGTERM, and must stop.
-	KillAtEnd bool
-
-	// Exact measures convergence to a tenth of a second, also where polls are expensive.
-	Exact bool
-	// Recovery is how long [Converge] waits before the steps go on. They also go on when clients are
-	// no longer served, so that everything is read back. 0 means that they end, after a minute.
-	Recovery time.Duration
-	Uneven   string // see [observe.Want]
 
 	// Command is what a reader types to run the same plan again; nil for [Settings.Command].
 	Command func(set Settings) string
@@ -85,6 +68,8 @@ type Scenario struct {
 	Cluster Cluster
 
 	Mode Mode
+
+	Observe Observe
 }
 
 // Load says how much of the test machine a scenario's cluster needs.
@@ -152,6 +137,37 @@ type Mode struct {
 	// MeasuresCost says that the steps compare the build's resource use with that of [Settings.Previous]. That needs
 	// real processes, so the scenario does not run in the simulation.
 	MeasuresCost bool
+}
+
+// Observe adjusts how the engine watches a run. The cluster has converged when all nodes are ready, and all replicas
+// are current and identical; the step [Converge] waits for that.
+type Observe struct {
+	// HealthHz is how many times per second each health endpoint is polled. 0 means 12.
+	HealthHz float64
+	// Unsampled turns off the health polls and the test logins, for a scenario whose claims use neither.
+	Unsampled bool
+	// MinDensity is the smallest share of the usual client traffic, from 0 to 1, that is enough for the claims. It
+	// matters only in the simulation, which otherwise sends a tenth to save time.
+	MinDensity float64
+
+	// PreciseConvergence polls for convergence at the full rate even in the simulation, so that the time to converge is
+	// accurate to a tenth of a second.
+	PreciseConvergence bool
+	// ConvergeTimeout is how long [Converge] waits. If it is set, the run continues after that timeout, and also when
+	// clients are no longer served, so that the data is still read back. 0 means that the run ends after one minute.
+	ConvergeTimeout time.Duration
+	// UnevenStream names a stream, as ACCOUNT/STREAM, whose limits let its replicas keep different messages. Its
+	// replicas count as identical if they end at the same sequence.
+	UnevenStream string
+
+	// DiskFaults says that disks fail on purpose although no step injects a disk fault. The claim about the server's
+	// internal assertions then allows for that.
+	DiskFaults bool
+	// OutsideFaults says that the caller injects faults without the engine's knowledge, as 'chaos explore' does. The
+	// caller must add those faults to the history, and make the claim [NoUnplannedExit] itself.
+	OutsideFaults bool
+	// KillAtEnd ends the run with SIGKILL. Otherwise the nodes get SIGTERM, and the run fails unless they stop.
+	KillAtEnd bool
 }
 
 // Layout returns Topology, or the one that Size, Spare, SecondSite and Names are short for.

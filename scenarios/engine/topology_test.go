@@ -67,7 +67,7 @@ func TestTopology(t *testing.T) {
 		{Name: "plain", Nodes: cluster.Numbered(5, 1), LeafOf: "east"},
 		{Name: "edge", Nodes: cluster.Numbered(6, 1), LeafOf: "east", Domain: "edge"},
 	}
-	s.Cluster.Accounts, s.Cluster.Sync, s.HealthHz = []string{workload.SystemAccount}, "2m", 1
+	s.Cluster.Accounts, s.Cluster.Sync, s.Observe.HealthHz = []string{workload.SystemAccount}, "2m", 1
 	s.Claims = func(r *engine.Run) []reports.Claim {
 		return []reports.Claim{engine.Converged(r), engine.Claim("replicas-agree", "The replicas agree.",
 			check.ReplicaAgreement{Configured: true, Targets: []string{"BUS/ORDERS", "BUS/FAR", "BUS/ORDERS in edge"}})}

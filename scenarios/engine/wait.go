@@ -87,7 +87,7 @@ func moreOps(n int64, limit time.Duration, thin thinning) Step {
 			_, now := r.Rec.Counts()
 			return now-before >= int64(n)
 		})
-		if errors.Is(err, ErrClusterFailed) && r.Scenario.Recovery > 0 && before > 0 {
+		if errors.Is(err, ErrClusterFailed) && r.Scenario.Observe.ConvergeTimeout > 0 && before > 0 {
 			r.Note("clients are not served", err.Error())
 			return nil
 		}
@@ -158,7 +158,7 @@ func waitHealthy(limit time.Duration) Step {
 // Converge waits until the cluster has converged: all nodes ready, every bucket led and replicated,
 // every replica current and identical. It records how long that took since the last start of a
 // daemon, unless the cluster has converged since. The steps end if the cluster does not converge in
-// time, unless [Scenario.Recovery] is set. The claim [Converged] judges it.
+// time, unless [Observe.ConvergeTimeout] is set. The claim [Converged] judges it.
 func Converge(when string) Step {
 	return convergeStep(when, func(ctx context.Context, r *Run) error { return r.Converge(ctx, when) })
 }
@@ -197,7 +197,7 @@ func (r *Run) Converge(ctx context.Context, when string) error {
 		return r.detectFailover(ctx)
 	case p.OK:
 		r.converged = time.Now()
-	case r.Scenario.Recovery == 0 || r.converged.IsZero():
+	case r.Scenario.Observe.ConvergeTimeout == 0 || r.converged.IsZero():
 		return fmt.Errorf("%w: not converged after %v: %s", errTimedOut, limit, p.Why)
 	default:
 		r.gaveUp = time.Now()
@@ -232,7 +232,7 @@ func settleInPlan(when string, limit time.Duration) Step {
 		switch {
 		case ctx.Err() != nil:
 			return interrupted(ctx)
-		case !p.OK && limit < r.Scenario.Recovery:
+		case !p.OK && limit < r.Scenario.Observe.ConvergeTimeout:
 			r.Note("not settled", p.Why)
 		default:
 			r.recordConvergence(when, began, p)
@@ -264,10 +264,10 @@ func (r *Run) watchConvergence(ctx context.Context, want observe.Want, limit tim
 	defer r.waitFor(convergenceText, limit)()
 	limited, cancel := r.stalls.WithTimeout(ctx, limit)
 	defer cancel()
-	if d := r.Settings.Density; d > 0 && !r.Scenario.Exact {
+	if d := r.Settings.Density; d > 0 && !r.Scenario.Observe.PreciseConvergence {
 		want.Every = time.Duration(float64(convergePoll) / d)
 	}
-	want.Uneven = r.Scenario.Uneven
+	want.Uneven = r.Scenario.Observe.UnevenStream
 	return observe.WaitConverged(limited, r.Cluster, want)
 }
 

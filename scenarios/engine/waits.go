@@ -17,7 +17,9 @@ import (
 const convergenceText = "all nodes to be ready and all replicas to agree"
 
 // recoveryTimeout returns the timeout of a [Converge] step.
-func (s Scenario) recoveryTimeout() time.Duration { return cmp.Or(s.Recovery, convergeTimeout) }
+func (s Scenario) recoveryTimeout() time.Duration {
+	return cmp.Or(s.Observe.ConvergeTimeout, convergeTimeout)
+}
 
 // withStatedTimeout returns a copy of the step that states its timeout, for [Scenario.Waits]. It does not enforce the
 // timeout.

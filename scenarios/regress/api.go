@@ -69,7 +69,8 @@ func rollup() PublishedBug {
 // rollupScenario uses a bucket of the clients. On membershipd it uses one of the control plane.
 func rollupScenario(name string, allowed bool) engine.Scenario {
 	return engine.Scenario{
-		Name: prefix + name, Family: family, Seconds: 25, Needs: lifecycleOnly, MinDensity: 1,
+		Name: prefix + name, Family: family, Seconds: 25, Needs: lifecycleOnly,
+		Observe: engine.Observe{MinDensity: 1},
 		Doc: "one key is written with the header 'Nats-Rollup: all', and every other key must keep its last " +
 			"acknowledged value",
 		Steps: func(p *engine.Plan) []engine.Step {
@@ -115,8 +116,9 @@ func casOnAbsentKey() PublishedBug {
 		ID:         "5840",
 		Signatures: Signatures{{"kv-linearizable", []string{check.CodeNotLinear}}},
 		Scenario: engine.Scenario{
-			Name: prefix + "5840", Family: family, Only: cluster.NATSServer, Seconds: 25, Needs: lifecycleOnly, MinDensity: 1,
-			Doc: "keys that do not exist are updated with the revision of another key: every update is refused",
+			Name: prefix + "5840", Family: family, Only: cluster.NATSServer, Seconds: 25, Needs: lifecycleOnly,
+			Observe: engine.Observe{MinDensity: 1},
+			Doc:     "keys that do not exist are updated with the revision of another key: every update is refused",
 			Steps: func(*engine.Plan) []engine.Step {
 				return []engine.Step{
 					engine.StartUntilFormed(), engine.Converge("first start"), createBucket(1, true), engine.StartLoad(traffic.KV()),

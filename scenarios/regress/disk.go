@@ -41,7 +41,8 @@ func damagedBlock(id string, damage faults.Damage) PublishedBug {
 
 func blockScenario(name string, damage *faults.Damage) engine.Scenario {
 	return engine.Scenario{
-		Name: prefix + name, Family: family, Only: cluster.NATSServer, Seconds: 70, Needs: needsStorage, MinDensity: 1,
+		Name: prefix + name, Family: family, Only: cluster.NATSServer, Seconds: 70, Needs: needsStorage,
+		Observe: engine.Observe{MinDensity: 1},
 		Doc: "the first message block of a stopped node is corrupted, and the node restarts and becomes leader: " +
 			"no acknowledged message is lost",
 		Steps: func(*engine.Plan) []engine.Step {

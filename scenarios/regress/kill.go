@@ -161,8 +161,9 @@ func replicasDiverge() PublishedBug {
 			{"kv-durable", []string{check.CodeAckedMissing, check.CodeWrongValue}},
 		},
 		Scenario: engine.Scenario{
-			Name: prefix + "5644", Family: family, Only: cluster.NATSServer, Seconds: 45, Needs: lifecycleOnly, MinDensity: 1,
-			Doc: "the bucket's leader is killed during puts and conflicting updates: the replicas become identical",
+			Name: prefix + "5644", Family: family, Only: cluster.NATSServer, Seconds: 45, Needs: lifecycleOnly,
+			Observe: engine.Observe{MinDensity: 1},
+			Doc:     "the bucket's leader is killed during puts and conflicting updates: the replicas become identical",
 			Steps: func(*engine.Plan) []engine.Step {
 				writers := compareAndSet()
 				writers.Mix.Put = writers.Mix.Update
@@ -249,8 +250,9 @@ func scaledUnderLoad() PublishedBug {
 
 func scaleScenario(name string, underLoad bool) engine.Scenario {
 	return engine.Scenario{
-		Name: prefix + name, Family: family, Seconds: 50, Needs: lifecycleOnly, MinDensity: 1,
-		Doc: "a stream is scaled from R1 to R3, and all nodes are killed: no acknowledged message is lost",
+		Name: prefix + name, Family: family, Seconds: 50, Needs: lifecycleOnly,
+		Observe: engine.Observe{MinDensity: 1},
+		Doc:     "a stream is scaled from R1 to R3, and all nodes are killed: no acknowledged message is lost",
 		Steps: func(*engine.Plan) []engine.Step {
 			orders := traffic.Orders()
 			orders.Replicas, orders.Publishers = 1, 16 // a message must come during the change

@@ -120,8 +120,9 @@ func catchUpDropped() PublishedBug {
 
 func catchUpScenario(name string, paused bool) engine.Scenario {
 	return engine.Scenario{
-		Name: prefix + name, Family: family, Only: cluster.NATSServer, Seconds: 120, MinDensity: 1,
+		Name: prefix + name, Family: family, Only: cluster.NATSServer, Seconds: 120,
 		Cluster: engine.Cluster{Sync: quickInterval},
+		Observe: engine.Observe{MinDensity: 1},
 		Needs:   lifecycleOnly,
 		Doc: "a follower is paused under load, catches up, is restarted and becomes leader: " +
 			"no acknowledged message is lost",
@@ -211,8 +212,9 @@ func cachedPagesTrusted() PublishedBug {
 
 func failedSyncScenario() engine.Scenario {
 	return engine.Scenario{
-		Name: prefix + "fsync-restart", Family: family, Seconds: 50, MinDensity: 0.5,
+		Name: prefix + "fsync-restart", Family: family, Seconds: 50,
 		Cluster: engine.Cluster{PowerFS: true},
+		Observe: engine.Observe{MinDensity: 0.5},
 		Needs:   append(slices.Clone(needsPower), cluster.CapDiskFaults),
 		Doc: "fsync fails briefly on the node of an R1 stream, which then restarts and later loses power: " +
 			"no acknowledged message is lost",

@@ -98,9 +98,9 @@ func PublishedBugs() []PublishedBug {
 				set.Seed, set.Env.Backend)
 		}
 		// How an old release stops says nothing about the bug.
-		bugs[i].Scenario.Command, bugs[i].Scenario.KillAtEnd = command, true
+		bugs[i].Scenario.Command, bugs[i].Scenario.Observe.KillAtEnd = command, true
 		if b.Control != nil {
-			b.Control.Command, b.Control.KillAtEnd = command, true
+			b.Control.Command, b.Control.Observe.KillAtEnd = command, true
 		}
 	}
 	return bugs

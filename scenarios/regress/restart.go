@@ -66,8 +66,9 @@ func idsForgotten() PublishedBug {
 
 func idsScenario(name, sync string) engine.Scenario {
 	return engine.Scenario{
-		Name: prefix + name, Family: family, Only: cluster.NATSServer, Seconds: 50, MinDensity: 1,
+		Name: prefix + name, Family: family, Only: cluster.NATSServer, Seconds: 50,
 		Cluster: engine.Cluster{Sync: sync},
+		Observe: engine.Observe{MinDensity: 1},
 		Needs:   lifecycleOnly,
 		Doc: "all nodes are killed, and clients republish jobs that workers have already finished: " +
 			"every duplicate is detected",
@@ -97,8 +98,9 @@ func slowCatchUp() PublishedBug {
 		ID:         "catch-up",
 		Signatures: Signatures{{"replicas-agree", []string{check.CodeReplicasDiffer}}},
 		Scenario: engine.Scenario{
-			Name: prefix + "catch-up", Family: family, Seconds: 80, MinDensity: 1,
-			Needs: []cluster.Capability{cluster.CapLifecycle, cluster.CapPartition},
+			Name: prefix + "catch-up", Family: family, Seconds: 80,
+			Observe: engine.Observe{MinDensity: 1},
+			Needs:   []cluster.Capability{cluster.CapLifecycle, cluster.CapPartition},
 			Doc: "a stream's leader is isolated while clients publish to every node: " +
 				"the replicas are identical within 45 s after the partition ends",
 			Steps: func(*engine.Plan) []engine.Step {

@@ -73,7 +73,7 @@ func (p Plan) Scenario() engine.Scenario {
 			// Power failures and disk faults need the harness's own file system.
 			PowerFS: slices.Contains(caps, cluster.CapPowerFail) || slices.Contains(caps, cluster.CapDiskFaults),
 		},
-		Recovery: p.recoveryTimeout(),
+		Observe: engine.Observe{ConvergeTimeout: p.recoveryTimeout()},
 
 		// ForRun picks the plan's random steps from the run's seed.
 		Steps:  func(run *engine.Plan) []engine.Step { return p.ForRun(run).buildSteps(run.Kind) },

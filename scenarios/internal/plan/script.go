@@ -45,7 +45,7 @@ const Unprobed = "Whether the faults took effect: faults in a recorded script ar
 // ScriptScenario returns s with its steps and claims replaced by those that run sc. The steps in first run after the
 // cluster has started and before the script, and may still fill in *sc.
 func ScriptScenario(s engine.Scenario, sc *script.Script, first ...engine.Step) engine.Scenario {
-	s.Recovery, s.Teardown = 0, nil // with no Recovery time, the steps end if the cluster does not converge
+	s.Observe.ConvergeTimeout, s.Teardown = 0, nil // the steps now end if the cluster does not converge
 	s.Steps = func(*engine.Plan) []engine.Step {
 		run := engine.Do("play the script", func(ctx context.Context, r *engine.Run) error {
 			sr := &scriptRun{Script: sc.LabelledByLine(), r: r, activeFaults: map[string]faults.Fault{}}
@@ -87,7 +87,7 @@ func settlePlainRoutes(ctx context.Context, r *engine.Run) error {
 
 // runsInExplorer reports whether the explorer, the search for failures in simulated runs, is replaying the script. It
 // injects faults without the engine's knowledge, and counts missed steps itself.
-func runsInExplorer(r *engine.Run) bool { return r.Scenario.OutsideFaults }
+func runsInExplorer(r *engine.Run) bool { return r.Scenario.Observe.OutsideFaults }
 
 // modelClaims returns the claim that the model allows every answer. It omits the claim if the script has wants and the
 // model has too few operations to check, as in a script without a stream. The wants alone then decide the run.

@@ -34,7 +34,7 @@ const (
 func Scenario() engine.Scenario {
 	return engine.Scenario{
 		Name: "acl", Family: "acl", Only: cluster.Membershipd, Seconds: 35,
-		MinDensity: 0.5, // slower canaries would pause for much of effectAlone
+		Observe: engine.Observe{MinDensity: 0.5}, // slower canaries would pause for much of effectAlone
 		Doc: "users try every operation while permissions change and nodes are killed: the cluster allows exactly what " +
 			"each user's permissions allow",
 		Needs: []cluster.Capability{cluster.CapLifecycle},

@@ -89,10 +89,11 @@ func AgedStore() engine.Scenario {
 		Doc: "this build and plain nats-server go through many bucket overwrites, a backlog and a restart, at two store " +
 			"sizes: disk usage, idle disk reads, CPU time and memory stay within their budgets",
 		Needs: []cluster.Capability{cluster.CapLifecycle, cluster.CapStorage},
-		Load:  engine.Exclusive, Unsampled: true,
+		Load:  engine.Exclusive,
 		// The server compacts blocks at the sync interval; with "always", only every two minutes.
 		Cluster: engine.Cluster{TLS: true, Sync: "3s"},
 		Mode:    engine.Mode{MeasuresCost: true},
+		Observe: engine.Observe{Unsampled: true},
 		Steps:   agedSteps,
 		Claims:  agedClaims,
 	}

@@ -53,9 +53,10 @@ func scenario(recorded func() (recordedCosts, error)) engine.Scenario {
 		Needs: []cluster.Capability{cluster.CapLifecycle},
 		// The scenario measures real processes, so no other cluster may share the machine. No claim needs polls of the
 		// health endpoints.
-		Load: engine.Exclusive, Unsampled: true,
+		Load:    engine.Exclusive,
 		Cluster: engine.Cluster{PowerFS: true, TLS: true, Sync: "always", Accounts: []string{workload.SystemAccount}},
 		Mode:    engine.Mode{MeasuresCost: true},
+		Observe: engine.Observe{Unsampled: true},
 		Steps: func(*engine.Plan) []engine.Step {
 			both := &comparison{}
 			leaks := &leakSearch{}

@@ -28,8 +28,8 @@ var seedAdmins = []string{"first-admin", "second-admin"}
 func SeedImport() engine.Scenario {
 	return engine.Scenario{
 		Name: "seed-import", Family: "seed-import", Only: cluster.Membershipd, Seconds: 35,
-		Cluster:  engine.Cluster{FirstAdmins: seedAdmins},
-		HealthHz: catalogue.ChartHz,
+		Cluster: engine.Cluster{FirstAdmins: seedAdmins},
+		Observe: engine.Observe{HealthHz: catalogue.ChartHz},
 		Doc: "nodes restart with the same seed file of initial administrators, after one administrator was disabled: " +
 			"the file is imported only once",
 		Needs: []cluster.Capability{cluster.CapLifecycle},

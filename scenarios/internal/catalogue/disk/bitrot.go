@@ -68,11 +68,11 @@ func mayExit(id cluster.NodeID) engine.Step { return engine.ExpectExit(id, 1, wo
 func bitRot(name, what string, flags []string, damage func([]cluster.NodeID) []engine.Step) engine.Scenario {
 	return engine.Scenario{
 		// Seconds is the expected duration. MinDensity keeps the traffic from being reduced, since it must fill blocks.
-		Name: name, Family: "damaged-data", Only: cluster.Membershipd, Seconds: 30, MinDensity: 1,
-		Cluster:  engine.Cluster{Flags: flags},
-		HealthHz: catalogue.ChartHz,
-		Doc:      what + ": both nodes repair their replicas, and no acknowledged message is lost",
-		Needs:    []cluster.Capability{cluster.CapLifecycle, cluster.CapStorage},
+		Name: name, Family: "damaged-data", Only: cluster.Membershipd, Seconds: 30,
+		Cluster: engine.Cluster{Flags: flags},
+		Observe: engine.Observe{MinDensity: 1, HealthHz: catalogue.ChartHz},
+		Doc:     what + ": both nodes repair their replicas, and no acknowledged message is lost",
+		Needs:   []cluster.Capability{cluster.CapLifecycle, cluster.CapStorage},
 		Steps: func(p *engine.Plan) []engine.Step {
 			nodes := p.ShuffledNodes()
 			return slices.Concat([]engine.Step{

@@ -36,11 +36,10 @@ func powerFailure() engine.Scenario {
 	const kvOps = 100 // that the claims need
 	return engine.Scenario{
 		Name: "power-failure", Family: "power-failure", Only: cluster.Membershipd, Seconds: 45,
-		Cluster:    engine.Cluster{PowerFS: true, Sync: "always"},
-		HealthHz:   catalogue.ChartHz,
-		MinDensity: 1,
-		Doc:        "all nodes lose power at the same moment, and with it their unsynced data: no acknowledged write is lost",
-		Needs:      []cluster.Capability{cluster.CapLifecycle, cluster.CapPowerFail},
+		Cluster: engine.Cluster{PowerFS: true, Sync: "always"},
+		Observe: engine.Observe{HealthHz: catalogue.ChartHz, MinDensity: 1},
+		Doc:     "all nodes lose power at the same moment, and with it their unsynced data: no acknowledged write is lost",
+		Needs:   []cluster.Capability{cluster.CapLifecycle, cluster.CapPowerFail},
 		Steps: func(p *engine.Plan) []engine.Step {
 			cut := func(name string, keepPercent int) []engine.Step {
 				return []engine.Step{
@@ -72,9 +71,9 @@ func untilAllHaveSynced() []engine.Step {
 func powerFailureControl() engine.Scenario {
 	return engine.Scenario{
 		Name: "power-failure-control", Family: "power-failure", Seconds: 65,
-		Cluster:  engine.Cluster{PowerFS: true, Sync: longInterval},
-		Mode:     engine.Mode{NegativeControl: true},
-		HealthHz: catalogue.ChartHz,
+		Cluster: engine.Cluster{PowerFS: true, Sync: longInterval},
+		Mode:    engine.Mode{NegativeControl: true},
+		Observe: engine.Observe{HealthHz: catalogue.ChartHz},
 		Doc: "negative control: when all nodes lose power, plain nats-server, which syncs only at an interval, must " +
 			"lose acknowledged messages",
 		Needs: []cluster.Capability{cluster.CapLifecycle, cluster.CapPowerFail},

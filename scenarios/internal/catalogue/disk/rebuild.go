@@ -30,9 +30,9 @@ const (
 // the harness's own idea of convergence.
 func RebuildInTurn() engine.Scenario {
 	return engine.Scenario{
-		Name: "rebuild-in-turn", Family: "rebuild", Only: cluster.Membershipd, Seconds: 90, MinDensity: 1,
-		Cluster:  engine.Cluster{PowerFS: true},
-		HealthHz: catalogue.ChartHz,
+		Name: "rebuild-in-turn", Family: "rebuild", Only: cluster.Membershipd, Seconds: 90,
+		Cluster: engine.Cluster{PowerFS: true},
+		Observe: engine.Observe{MinDensity: 1, HealthHz: catalogue.ChartHz},
 		Doc: "each node in turn is rebuilt from an empty disk as soon as every /healthz returns 200, with a stream that is " +
 			"slow to resync: no acknowledged message is lost",
 		Needs: []cluster.Capability{cluster.CapLifecycle, cluster.CapStorage, cluster.CapDiskFaults},

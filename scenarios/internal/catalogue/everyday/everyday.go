@@ -52,15 +52,20 @@ func fullScenario(name string, nodes int) engine.Scenario {
 
 func scenario(name, faultList string, phases func(nodes []cluster.NodeID) []phase) engine.Scenario {
 	return engine.Scenario{
-		Name: name, Family: "everyday", HealthHz: catalogue.ChartHz, Recovery: recoveryTimeout,
+		Name: name, Family: "everyday",
 		Doc: "an application with default nats.go settings runs without faults, " +
 			"then through " + faultList + ": no call fails without a fault, and recovery needs no operator",
 		Needs: []cluster.Capability{cluster.CapLifecycle},
-		// The replicas of this bucket may differ: each expires messages by its own timer and then evicts different ones.
-		Uneven: accountPrefix + presenceStream,
 		// Run no other scenario at the same time. Its load would be measured as disruption caused by the fault.
 		Load:    engine.Exclusive,
 		Cluster: engine.Cluster{ServerSettings: defaultTimeouts()},
+		Observe: engine.Observe{
+			HealthHz:        catalogue.ChartHz,
+			ConvergeTimeout: recoveryTimeout,
+			// The replicas of this bucket may differ: each expires messages by its own timer and then evicts different
+			// ones.
+			UnevenStream: accountPrefix + presenceStream,
+		},
 		Steps: func(p *engine.Plan) []engine.Step {
 			app := &workload.Everyday{Jobs: jobs, Backlog: backlog, Settings: settings, Presence: presence, Leases: leases,
 				Files: files, Tasks: tasks, Events: events}

@@ -46,7 +46,8 @@ func Removals() engine.Scenario {
 		load.NewSpec(load.Recreate, "", load.RecreateOptions{Within: faults.Duration(recreation)}),
 	}
 	return engine.Scenario{
-		Name: "removals", Family: "removals", Seconds: 75, Nightly: true, MinDensity: 1,
+		Name: "removals", Family: "removals", Seconds: 75, Nightly: true,
+		Observe: engine.Observe{MinDensity: 1},
 		Doc: "keys, jobs, objects, old messages and whole streams are deleted, purged or expire, and a consumer is paused, " +
 			"while leaders and then all nodes are killed: nothing that was removed reappears, and nothing disappears early",
 		Needs: []cluster.Capability{cluster.CapLifecycle},

@@ -92,10 +92,11 @@ func EveryWorkload() engine.Scenario {
 	const phase = 15 * time.Second // before and after the fault; some keys and republished jobs need that long
 	return engine.Scenario{
 		// Exclusive reserves the machine for this cluster, and MinDensity keeps a run from thinning out the traffic.
-		Name: "every-workload", Family: "every-workload", Seconds: 120, Nightly: true, Load: engine.Exclusive, MinDensity: 1,
+		Name: "every-workload", Family: "every-workload", Seconds: 120, Nightly: true, Load: engine.Exclusive,
 		Doc:     "all workloads run together while a node is stopped and restarted: every workload's claims hold",
 		Needs:   []cluster.Capability{cluster.CapLifecycle},
 		Cluster: engine.Cluster{FirstAdmins: load.Admins()},
+		Observe: engine.Observe{MinDensity: 1},
 		Steps: func(p *engine.Plan) []engine.Step {
 			user, set, err := userConsumer(p)
 			if err != nil {

@@ -108,9 +108,9 @@ func scenario(kinds []crowd.Kind, rounds func(context.Context, *engine.Run, crow
 			"no message that was acknowledged, delivered or read is lost",
 		// PowerFS puts the data on a file system that can lose unsynced writes. Unsampled turns off the health
 		// polls, which no claim here needs.
-		Unsampled: true,
-		Cluster:   engine.Cluster{PowerFS: true, Sync: "always"},
-		Needs:     []cluster.Capability{cluster.CapLifecycle, cluster.CapPowerFail, cluster.CapDiskFaults},
+		Observe: engine.Observe{Unsampled: true},
+		Cluster: engine.Cluster{PowerFS: true, Sync: "always"},
+		Needs:   []cluster.Capability{cluster.CapLifecycle, cluster.CapPowerFail, cluster.CapDiskFaults},
 		Steps: func(*engine.Plan) []engine.Step {
 			steps := []engine.Step{engine.StartAll(), engine.Converge("first start")}
 			for _, k := range kinds {

@@ -33,9 +33,10 @@ const (
 // No time includes an election: they are random, and would hide a slower start.
 func Starts() engine.Scenario {
 	return engine.Scenario{
-		Name: startsName, Family: startsName, Seconds: 45, Nightly: true, HealthHz: failoverHz, Exact: true,
-		Doc:   "a cluster starts, then each node restarts twice under light traffic: no acknowledged message is lost",
-		Needs: []cluster.Capability{cluster.CapLifecycle},
+		Name: startsName, Family: startsName, Seconds: 45, Nightly: true,
+		Observe: engine.Observe{HealthHz: failoverHz, PreciseConvergence: true},
+		Doc:     "a cluster starts, then each node restarts twice under light traffic: no acknowledged message is lost",
+		Needs:   []cluster.Capability{cluster.CapLifecycle},
 		Steps: func(p *engine.Plan) []engine.Step {
 			steps := []engine.Step{engine.Start(0, p.Nodes()...), waitMetaLeader(),
 				engine.ConvergeFromNow("start after the election"), engine.StartLoad(traffic.Orders())}
@@ -65,7 +66,8 @@ func waitMetaLeader() engine.Step {
 // Failover does as little as measures how fast a cluster recovers.
 func Failover() engine.Scenario {
 	return engine.Scenario{
-		Name: failoverName, Family: failoverName, Seconds: 45, Nightly: true, HealthHz: failoverHz, Exact: true,
+		Name: failoverName, Family: failoverName, Seconds: 45, Nightly: true,
+		Observe: engine.Observe{HealthHz: failoverHz, PreciseConvergence: true},
 		Doc: "the stream leader is killed three times under light traffic: " +
 			"no acknowledged message is lost, and writes continue",
 		Needs: []cluster.Capability{cluster.CapLifecycle},

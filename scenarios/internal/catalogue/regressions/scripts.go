@@ -144,10 +144,11 @@ func (c scriptCluster) scenario() engine.Scenario {
 	s := engine.Scenario{
 		// Seconds is the expected duration. Unsampled turns off the polling of health endpoints, which no claim needs.
 		// A light load lets more clusters run in parallel.
-		Name: c.name, Family: Family, Only: cluster.Membershipd, Seconds: 60, Unsampled: true, Load: engine.Light,
+		Name: c.name, Family: Family, Only: cluster.Membershipd, Seconds: 60, Load: engine.Light,
 		Doc:   "scripts that reproduce fixed bugs run against the binary, " + c.doc + ": no fixed bug has returned",
 		Needs: []cluster.Capability{cluster.CapLifecycle}, Steps: c.steps, Claims: c.claims,
 		Cluster: engine.Cluster{Sync: "always"},
+		Observe: engine.Observe{Unsampled: true},
 	}
 	if c.syncInterval > 0 {
 		s.Cluster.Sync = c.syncInterval.String()

@@ -61,8 +61,8 @@ func (c Crash) Scenario() (engine.Scenario, error) {
 	}
 	// scenario completes the description with "edits, purges and expiry".
 	s := scenario("restart-crash", "a node crashes at one write, during or after", noResync, steps...)
-	s.Cluster.PowerFS = true // the file system that counts writes and can lose unsynced data
-	s.KillAtEnd = true       // SIGKILL instead of a graceful stop
+	s.Cluster.PowerFS = true   // the file system that counts writes and can lose unsynced data
+	s.Observe.KillAtEnd = true // SIGKILL instead of a graceful stop
 	return s, nil
 }
 

@@ -71,7 +71,8 @@ func Scenarios() []engine.Scenario {
 // beginning of its description. A replica that differs gets healWithin to be resynced.
 func scenario(name, when string, healWithin time.Duration, steps ...engine.Step) engine.Scenario {
 	return engine.Scenario{
-		Name: name, Family: "restart", Only: cluster.Membershipd, Nightly: true, Seconds: 15, Unsampled: true,
+		Name: name, Family: "restart", Only: cluster.Membershipd, Nightly: true, Seconds: 15,
+		Observe: engine.Observe{Unsampled: true},
 		Doc: when + " stream updates, purges and message expiry: afterwards every replica holds exactly the " +
 			"expected messages",
 		Needs: []cluster.Capability{cluster.CapLifecycle},

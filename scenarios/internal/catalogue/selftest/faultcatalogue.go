@@ -82,8 +82,8 @@ func oneFault(d faults.Definition, on faults.Selector) []engine.Step {
 func NoopFaults() engine.Scenario {
 	return engine.Scenario{
 		Name: "noop-faults", Family: "noop-faults", Seconds: 100,
-		Cluster:  engine.Cluster{PowerFS: true},
-		HealthHz: catalogue.ChartHz,
+		Cluster: engine.Cluster{PowerFS: true},
+		Observe: engine.Observe{HealthHz: catalogue.ChartHz},
 		Doc: "negative control: the probes of each basic fault run without the fault being injected, and must report " +
 			"it as not active",
 		Needs: []cluster.Capability{cluster.CapLifecycle, cluster.CapPartition},

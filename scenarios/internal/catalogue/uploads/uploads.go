@@ -19,8 +19,8 @@ import (
 func Scenario() engine.Scenario {
 	return engine.Scenario{
 		Name: "object-failover", Family: "object-failover", Only: cluster.Membershipd,
-		Seconds:   25,   // the expected duration
-		Unsampled: true, // no claim needs polls of the health endpoints
+		Seconds: 25,
+		Observe: engine.Observe{Unsampled: true}, // no claim needs polls of the health endpoints
 		Doc: "an object store's leader is killed, stopped and frozen while clients replace objects: " +
 			"each object stays readable, in its old or its new version",
 		Needs: []cluster.Capability{cluster.CapLifecycle},

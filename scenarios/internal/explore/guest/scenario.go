@@ -80,7 +80,7 @@ func Scenario(x simulated.Exploration) engine.Scenario {
 	// Seconds is the expected duration. Unsampled turns off the polls of the health endpoints. PowerFS asks for a file
 	// system that can lose unsynced data, because the explorer may cut the power.
 	s := engine.Scenario{
-		Name: ScenarioName, Family: ScenarioName, Nightly: true, Seconds: 60, Unsampled: true, DiskFaults: true,
+		Name: ScenarioName, Family: ScenarioName, Nightly: true, Seconds: 60,
 		Doc: "random faults under light traffic, injected by 'chaos explore'",
 		Cluster: engine.Cluster{
 			PowerFS:        true,
@@ -88,7 +88,8 @@ func Scenario(x simulated.Exploration) engine.Scenario {
 			Accounts:       []string{workload.SystemAccount},
 			ServerSettings: variant.SettingsOf(x.Variant),
 		},
-		Needs: []cluster.Capability{cluster.CapLifecycle}, Size: x.Nodes,
+		Observe: engine.Observe{Unsampled: true, DiskFaults: true},
+		Needs:   []cluster.Capability{cluster.CapLifecycle}, Size: x.Nodes,
 		Finally:  writeLogins(x, true /* withSystem */),
 		Teardown: []engine.Step{leaks.Teardown()},
 	}
@@ -137,9 +138,9 @@ func ScenarioOfPlan(p plan.Plan, x simulated.Exploration) engine.Scenario {
 	s, planPart := p.Scenario(), workloadPart{name: "load"}
 	s.Cluster.PowerFS = true
 	s.Name = ScenarioName
-	s.Unsampled = true
-	s.DiskFaults = true
-	s.Recovery = 0 // end the run if the cluster does not converge in the default time
+	s.Observe.Unsampled = true
+	s.Observe.DiskFaults = true
+	s.Observe.ConvergeTimeout = 0 // end the run if the cluster does not converge in the default time
 	s.Finally = writeLogins(x, HasSystemLogin(p))
 	if HasSystemLogin(p) {
 		s.Cluster.Accounts = append(s.Cluster.Accounts, workload.SystemAccount)

@@ -229,7 +229,7 @@ func (x Executor) job(s engine.Scenario) simulated.Job {
 	// Density is the fraction of the usual client operations that a simulated run performs. PlainText turns TLS off.
 	job := simulated.Job{
 		Scenario: s.Name, RunID: cfg.RunID, Seed: cfg.Seed, Full: cfg.Full, Random: cfg.Random, Sync: cfg.Sync,
-		FileSystem: cfg.FileSystem, Density: max(simulated.Density, s.MinDensity),
+		FileSystem: cfg.FileSystem, Density: max(simulated.Density, s.Observe.MinDensity),
 		PlainText: true, FullHealth: x.OldRelease,
 		Build: cfg.Build.Resolve(), NATSServer: cfg.NATSServer.Resolve(), NoPrevious: cfg.NoPrevious,
 		Harness: cfg.Harness, Plan: cfg.Plan, Env: cfg.Env, Repeats: x.rerunOfDigest,
