@@ -40,7 +40,7 @@ type Config struct {
 	Previous   []Binary `json:"previous,omitempty"`    // what upgrades start from, at most one of each kind
 	NoPrevious string   `json:"no_previous,omitempty"` // why one is missing
 
-	Builds map[string]Binary `json:"builds,omitempty"` // by the names in engine.Scenario.Builds
+	Builds map[string]Binary `json:"builds,omitempty"` // by the names in engine.Cluster.Builds
 
 	Agent   string `json:"agent"`              // path of the static faultd
 	Pause   string `json:"pause"`              // path of the program of pause containers

@@ -169,7 +169,7 @@ func (e *Env) userInOtherAccount(account string, config *cluster.ServerConfig) (
 	if operatorMode {
 		return Identity{}, nil, fmt.Errorf("no credentials file was given for the account %s", account)
 	}
-	return Identity{}, nil, fmt.Errorf("the run has no user in the account %s: add it to Scenario.Accounts", account)
+	return Identity{}, nil, fmt.Errorf("the run has no user in the account %s: add it to Cluster.Accounts", account)
 }
 
 // keylessOptions returns options that authenticate with a token, a credentials file or nothing at all. They clear the
