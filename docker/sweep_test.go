@@ -14,7 +14,7 @@ import (
 	"testing"
 
 	"github.com/unibus/unibus/docker"
-	"github.com/unibus/unibus/sut/base/flock"
+	"github.com/unibus/unibus/sut/base/proc"
 	"github.com/unibus/unibus/sut/cluster"
 )
 
@@ -72,7 +72,7 @@ func TestSweep(t *testing.T) {
 func sweepsDead(t *testing.T) bool {
 	t.Helper()
 	// Tests of cmd/chaos hold this lock while they need leftovers of their own.
-	lock, err := flock.Wait(t.Context(), filepath.Join(os.TempDir(), fmt.Sprint("unibus-test-sweeps-", os.Getuid())))
+	lock, err := proc.WaitForLock(t.Context(), filepath.Join(os.TempDir(), fmt.Sprint("unibus-test-sweeps-", os.Getuid())))
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -25,7 +25,7 @@ import (
 
 	"github.com/unibus/unibus/docker"
 	"github.com/unibus/unibus/reports"
-	"github.com/unibus/unibus/sut/base/flock"
+	"github.com/unibus/unibus/sut/base/proc"
 )
 
 // Bounds of the tests that end a run in ways it did not ask for. They are far above what is seen; a
@@ -308,7 +308,7 @@ func TestCommandKilled(t *testing.T) {
 func leftovers(t *testing.T, e *containerEngine) *child {
 	t.Helper()
 	// TestSweep of package docker must wait for the end of this test.
-	lock, err := flock.Wait(t.Context(), filepath.Join(os.TempDir(), fmt.Sprint("unibus-test-sweeps-", os.Getuid())))
+	lock, err := proc.WaitForLock(t.Context(), filepath.Join(os.TempDir(), fmt.Sprint("unibus-test-sweeps-", os.Getuid())))
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -13,7 +13,7 @@ import (
 
 	"github.com/unibus/unibus/reports"
 	"github.com/unibus/unibus/sut/base/await"
-	"github.com/unibus/unibus/sut/base/flock"
+	"github.com/unibus/unibus/sut/base/proc"
 )
 
 // LockFile is the file that a run locks while it writes to an output folder, because another run
@@ -30,7 +30,7 @@ func Lock(dir string) (*os.File, error) {
 	if err != nil {
 		return nil, fmt.Errorf("lock the folder for proofs: %w", err)
 	}
-	ok, err := flock.Try(f)
+	ok, err := proc.TryLock(f)
 	if err == nil && !ok {
 		err = fmt.Errorf("%w %s: wait for it, or give another --out", errLocked, dir)
 	}

@@ -8,7 +8,7 @@ import (
 	"path/filepath"
 	"strings"
 
-	"github.com/unibus/unibus/sut/base/flock"
+	"github.com/unibus/unibus/sut/base/proc"
 	"github.com/unibus/unibus/sut/cluster/process"
 )
 
@@ -16,11 +16,11 @@ const runDirPrefix = "unibus-run-"
 
 // Scratch is a run's folder for temporary files. All processes of the run hold its lock file, so
 // SweepFolders knows which folders it may remove.
-type Scratch struct{ *flock.Dir }
+type Scratch struct{ *proc.Dir }
 
 // NewScratch makes the folder.
 func NewScratch() (*Scratch, error) {
-	dir, err := flock.MkdirTemp("", runDirPrefix)
+	dir, err := proc.MkdirTemp("", runDirPrefix)
 	if err != nil {
 		return nil, fmt.Errorf("make the run's folder: %w", err)
 	}
@@ -52,7 +52,7 @@ func SweepFolders(ctx context.Context) (process.Report, error) {
 }
 
 func sweepRunDir(ctx context.Context, path string) (rep process.Report, err error) {
-	dir, err := flock.Abandoned(path)
+	dir, err := proc.Abandoned(path)
 	if err != nil || dir == nil {
 		return rep, err
 	}

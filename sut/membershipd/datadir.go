@@ -9,7 +9,7 @@ import (
 	"path/filepath"
 
 	"github.com/unibus/unibus/sut/base/durable"
-	"github.com/unibus/unibus/sut/base/flock"
+	"github.com/unibus/unibus/sut/base/proc"
 	"github.com/unibus/unibus/sut/membershipd/internal/streams"
 )
 
@@ -45,7 +45,7 @@ func lockDataDir(dir string) (release func() error, err error) {
 	if err != nil {
 		return nil, fmt.Errorf("lock the data directory: %w", err)
 	}
-	if ok, err := flock.Try(lock); !ok {
+	if ok, err := proc.TryLock(lock); !ok {
 		_ = lock.Close()
 		if err != nil {
 			return nil, fmt.Errorf("lock the data directory: %w", err)

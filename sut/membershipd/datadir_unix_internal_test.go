@@ -7,13 +7,13 @@ import (
 	"syscall"
 	"testing"
 
-	"github.com/unibus/unibus/sut/base/flock"
+	"github.com/unibus/unibus/sut/base/proc"
 )
 
 func TestCopyOfADescriptorKeepsNoLock(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
-	lock, err := flock.Wait(t.Context(), filepath.Join(dir, lockFile))
+	lock, err := proc.WaitForLock(t.Context(), filepath.Join(dir, lockFile))
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -10,7 +10,6 @@ import (
 	"strings"
 	"syscall"
 
-	"github.com/unibus/unibus/sut/base/flock"
 	"github.com/unibus/unibus/sut/base/proc"
 	"github.com/unibus/unibus/sut/cluster"
 	"github.com/unibus/unibus/sut/cluster/powerfs/host"
@@ -22,7 +21,7 @@ const (
 )
 
 // home is a cluster's directory.
-type home struct{ *flock.Dir }
+type home struct{ *proc.Dir }
 
 // note writes down a daemon's process for Sweep.
 func (h *home) note(id cluster.NodeID, pid int) error {
@@ -76,7 +75,7 @@ func Sweep(ctx context.Context, dir string) (Report, error) {
 }
 
 func (r *Report) sweep(path string) error {
-	dir, err := flock.Abandoned(path)
+	dir, err := proc.Abandoned(path)
 	if err != nil || dir == nil {
 		return err
 	}

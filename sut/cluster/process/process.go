@@ -18,7 +18,7 @@ import (
 	"sync"
 
 	"github.com/unibus/unibus/sut/base/await"
-	"github.com/unibus/unibus/sut/base/flock"
+	"github.com/unibus/unibus/sut/base/proc"
 	"github.com/unibus/unibus/sut/cluster"
 	"github.com/unibus/unibus/sut/cluster/launch"
 	"github.com/unibus/unibus/sut/cluster/powerfs/host"
@@ -123,7 +123,7 @@ func (b *Backend) NewCluster(ctx context.Context, spec cluster.Spec) (cluster.Cl
 	if err := checkSpec(spec); err != nil {
 		return nil, fmt.Errorf("create cluster: %w", err)
 	}
-	dir, err := flock.MkdirTemp(b.opts.Dir, homePrefix)
+	dir, err := proc.MkdirTemp(b.opts.Dir, homePrefix)
 	if err != nil {
 		return nil, fmt.Errorf("create cluster %s: %w", spec.Name, err)
 	}

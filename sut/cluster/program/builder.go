@@ -15,7 +15,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/unibus/unibus/sut/base/flock"
+	"github.com/unibus/unibus/sut/base/proc"
 	"github.com/unibus/unibus/sut/internal/pins"
 )
 
@@ -276,7 +276,7 @@ func (b *builder) writeModule(dir, tree, version string) error {
 
 // lock waits until no other caller builds an entry of the cache, until the returned file is closed.
 func (b *builder) lock(ctx context.Context, entry string) (*os.File, error) {
-	return flock.Wait(ctx, filepath.Join(b.Cache, "."+entry+".lock"))
+	return proc.WaitForLock(ctx, filepath.Join(b.Cache, "."+entry+".lock"))
 }
 
 func (b *builder) log(name, version string) {

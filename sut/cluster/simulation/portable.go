@@ -10,7 +10,7 @@ import (
 	"github.com/tetratelabs/wazero/api"
 	"github.com/tetratelabs/wazero/experimental"
 
-	"github.com/unibus/unibus/sut/base/flock"
+	"github.com/unibus/unibus/sut/base/proc"
 	"github.com/unibus/unibus/sut/cluster/simulation/internal/rewrite"
 )
 
@@ -43,7 +43,7 @@ func compilePortable(ctx context.Context, wasm []byte, cache string) (engine, er
 		if err != nil {
 			return nil, fmt.Errorf("open the cache of machine code: %w", err)
 		}
-		lock, err := flock.Wait(ctx, cache+".lock") // one process compiles, and the others reuse its result
+		lock, err := proc.WaitForLock(ctx, cache+".lock") // one process compiles, and the others reuse its result
 		if err != nil {
 			return nil, err
 		}

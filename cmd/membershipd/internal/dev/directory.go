@@ -12,7 +12,7 @@ import (
 	"github.com/nats-io/nkeys"
 
 	"github.com/unibus/unibus/sut/base/durable"
-	"github.com/unibus/unibus/sut/base/flock"
+	"github.com/unibus/unibus/sut/base/proc"
 	"github.com/unibus/unibus/sut/client"
 	"github.com/unibus/unibus/sut/membershipd"
 	"github.com/unibus/unibus/sut/membershipd/access"
@@ -87,7 +87,7 @@ func lockDirectory(path string) (*os.File, error) {
 	if err != nil {
 		return nil, err
 	}
-	locked, err := flock.Try(lock)
+	locked, err := proc.TryLock(lock)
 	if err == nil && !locked {
 		err = fmt.Errorf(`another "membershipd dev" runs on %s: stop it, or name another directory`, path)
 	}

@@ -22,7 +22,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/unibus/unibus/sut/base/flock"
+	"github.com/unibus/unibus/sut/base/proc"
 )
 
 // ticketPrefix starts the name of a ticket file. The ticket's number follows, zero-padded so that names sort by
@@ -49,7 +49,7 @@ type Ticket struct {
 
 // Join adds a ticket at the end of the queue in dir, which must exist. It does not wait for the ticket's turn.
 func Join(ctx context.Context, dir string, e Entry) (*Ticket, error) {
-	lock, err := flock.Wait(ctx, filepath.Join(dir, "lock"))
+	lock, err := proc.WaitForLock(ctx, filepath.Join(dir, "lock"))
 	if err != nil {
 		return nil, err
 	}
@@ -70,7 +70,7 @@ func Join(ctx context.Context, dir string, e Entry) (*Ticket, error) {
 	t := &Ticket{e, file}
 	// The lock is free: only the owner of a later ticket would probe it, and none can join while we hold the queue's
 	// lock.
-	_, err = flock.Try(file)
+	_, err = proc.TryLock(file)
 	if err := errors.Join(err, t.write()); err != nil {
 		t.Leave()
 		return nil, err
@@ -134,7 +134,7 @@ func readTicket(path string) (e Entry, _ error) {
 		return e, err
 	}
 	defer func() { _ = f.Close() }() // read-only
-	switch abandoned, err := flock.Try(f); {
+	switch abandoned, err := proc.TryLock(f); {
 	case err != nil:
 		return e, err
 	case abandoned:

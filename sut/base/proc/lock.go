@@ -1,5 +1,4 @@
-// Package flock locks files between processes. The kernel releases a lock when its holder ends.
-package flock
+package proc
 
 import (
 	"cmp"
@@ -12,17 +11,19 @@ import (
 	"github.com/unibus/unibus/sut/base/await"
 )
 
+// This file locks files between processes. The kernel releases a lock when its holder ends.
+
 const poll = 100 * time.Millisecond
 
-// Wait creates a file if it is missing, and waits for its lock. The lock lasts until the file is closed.
-func Wait(ctx context.Context, path string) (*os.File, error) {
+// WaitForLock creates a file if it is missing, and waits for its lock. The lock lasts until the file is closed.
+func WaitForLock(ctx context.Context, path string) (*os.File, error) {
 	f, err := os.OpenFile(path, os.O_CREATE|os.O_RDWR, 0o644)
 	if err != nil {
 		return nil, fmt.Errorf("create a lock: %w", err)
 	}
 	var locked bool
 	await.Until(ctx, poll, func() bool {
-		locked, err = Try(f)
+		locked, err = TryLock(f)
 		return locked || err != nil
 	})
 	if !locked {
@@ -31,10 +32,10 @@ func Wait(ctx context.Context, path string) (*os.File, error) {
 	return f, nil
 }
 
-// Try takes the exclusive lock of an open file without waiting. ok is false if another process
+// TryLock takes the exclusive lock of an open file without waiting. ok is false if another process
 // holds it. The lock lasts until the file is closed.
-func Try(f *os.File) (ok bool, err error) {
-	if ok, err = try(f); err != nil {
+func TryLock(f *os.File) (ok bool, err error) {
+	if ok, err = tryLock(f); err != nil {
 		return false, fmt.Errorf("lock %s: %w", f.Name(), err)
 	}
 	return ok, nil

@@ -1,4 +1,4 @@
-package flock
+package proc
 
 import (
 	"errors"
@@ -66,7 +66,7 @@ func lockDir(path string) (*Dir, error) {
 	if err != nil {
 		return nil, fmt.Errorf("lock directory: %w", err)
 	}
-	if ok, err := Try(f); !ok {
+	if ok, err := TryLock(f); !ok {
 		return nil, errors.Join(err, f.Close())
 	}
 	mine, err1 := f.Stat()

@@ -1,4 +1,4 @@
-package flock_test
+package proc_test
 
 import (
 	"os"
@@ -6,13 +6,13 @@ import (
 	"testing"
 	"time"
 
-	"github.com/unibus/unibus/sut/base/flock"
+	"github.com/unibus/unibus/sut/base/proc"
 )
 
 func TestAbandoned(t *testing.T) {
 	parent := t.TempDir()
-	mkdir := func() *flock.Dir {
-		d, err := flock.MkdirTemp(parent, "x-")
+	mkdir := func() *proc.Dir {
+		d, err := proc.MkdirTemp(parent, "x-")
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -40,7 +40,7 @@ func TestAbandoned(t *testing.T) {
 	}
 	for path, want := range map[string]bool{living.Path: false, dead.Path: true, unlocked.Path: true, fresh: false,
 		old: true, filepath.Join(parent, "gone"): false} {
-		d, err := flock.Abandoned(path)
+		d, err := proc.Abandoned(path)
 		if err != nil || (d != nil) != want {
 			t.Errorf("%s is abandoned: %t, %v; want %t", path, d != nil, err, want)
 		}

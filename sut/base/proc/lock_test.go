@@ -1,16 +1,16 @@
-package flock_test
+package proc_test
 
 import (
 	"os"
 	"path/filepath"
 	"testing"
 
-	"github.com/unibus/unibus/sut/base/flock"
+	"github.com/unibus/unibus/sut/base/proc"
 )
 
-// TestTry: one has the lock, another gets it when the first has closed its file, and what is no
+// TestTryLock: one has the lock, another gets it when the first has closed its file, and what is no
 // open file is an error.
-func TestTry(t *testing.T) {
+func TestTryLock(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "lock")
 	open := func() *os.File {
 		f, err := os.OpenFile(path, os.O_CREATE|os.O_RDWR, 0o600)
@@ -21,19 +21,19 @@ func TestTry(t *testing.T) {
 		return f
 	}
 	first, second := open(), open()
-	if ok, err := flock.Try(first); !ok || err != nil {
+	if ok, err := proc.TryLock(first); !ok || err != nil {
 		t.Fatalf("the first: %v, %v", ok, err)
 	}
-	if ok, err := flock.Try(second); ok || err != nil {
+	if ok, err := proc.TryLock(second); ok || err != nil {
 		t.Fatalf("the second, meanwhile: %v, %v", ok, err)
 	}
 	if err := first.Close(); err != nil {
 		t.Fatal(err)
 	}
-	if ok, err := flock.Try(second); !ok || err != nil {
+	if ok, err := proc.TryLock(second); !ok || err != nil {
 		t.Errorf("the second, afterwards: %v, %v", ok, err)
 	}
-	if ok, err := flock.Try(first); ok || err == nil {
+	if ok, err := proc.TryLock(first); ok || err == nil {
 		t.Errorf("a closed file: %v, %v", ok, err)
 	}
 }
