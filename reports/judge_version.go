@@ -21,7 +21,7 @@ import (
 // from the digest could therefore change a result and make an honest bundle look forged. A test compares the
 // lists below with the import graph of this package.
 
-//go:embed *.go check/*.go check/controlapi/*.go history/*.go internal/*/*.go
+//go:embed *.go check/*.go history/*.go internal/*/*.go
 //go:embed stats/*.go text/*.go assets
 var sources embed.FS
 

@@ -7,8 +7,8 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/unibus/unibus/reports/check/controlapi"
 	"github.com/unibus/unibus/reports/history"
+	"github.com/unibus/unibus/reports/internal/controlapi"
 )
 
 // TargetAPI is the target of [history.Admin] operations.
@@ -66,7 +66,7 @@ func apiSteps(h *history.History) (map[string][]controlapi.Step, error) {
 	var all, changes []controlapi.Step
 	for op := range operations(h, TargetAPI, history.Admin) {
 		s := controlapi.Step{Op: op}
-		if history.DecodeJSON([]byte(op.Value), &s.Call) != nil || !s.Known() {
+		if history.DecodeJSON([]byte(op.Value), &s.ControlCall) != nil || !controlapi.Knows(s.Method) {
 			return nil, inconclusive(CodeBadRecord, "Operation %d is not a call of the control API.", op.ID)
 		}
 		refused := op.Err == controlapi.Conflict || op.Err == controlapi.NotFound
@@ -134,7 +134,7 @@ func corruptCall(f func(s *controlapi.Step) bool) corruptFunc {
 		for _, steps := range byPrefix {
 			for _, s := range steps {
 				if f(&s) {
-					changed[s.Op.ID] = Encode(s.Call)
+					changed[s.Op.ID] = Encode(s.ControlCall)
 				}
 			}
 		}

@@ -7,7 +7,6 @@ import (
 	"testing"
 
 	"github.com/unibus/unibus/reports/check"
-	"github.com/unibus/unibus/reports/check/controlapi"
 	"github.com/unibus/unibus/reports/history"
 )
 
@@ -21,7 +20,7 @@ func callOf(method, request, answer string) history.Op {
 	case !strings.HasPrefix(answer, "{"):
 		op.Outcome, op.Err, op.Applied, answer = history.Failed, answer, "", "{}"
 	}
-	call := controlapi.Call{Method: method}
+	call := history.ControlCall{Method: method}
 	err := cmp.Or(json.Unmarshal([]byte(request), &call.Request), json.Unmarshal([]byte(answer), &call.Answer))
 	if op.Value = check.Encode(call); err != nil {
 		op.Value = err.Error() // the checker calls that a bad record

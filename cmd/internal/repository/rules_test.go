@@ -182,10 +182,10 @@ func TestNamesOfFaultsAreNotSearched(t *testing.T) {
 	judges := []string{"reports/check", "reports/internal", "scenarios/explore", "scenarios/export",
 		"scenarios/internal/explore"}
 	holdRuleIn(t, judges, "users choose a fault's label; ask for its kind or traits", searchesName, map[string]exception{
-		"reports/check/controlapi/model.go": {1, "the name of a member has its room"},
-		"reports/check/failedpublishes.go":  {1, "the name of a figure"},
-		"scenarios/explore/unused.go":       {1, "the name of an experiment"},
-		"scenarios/export/faults.go":        {1, "it finds the events of a step by the whole label"},
-		"scenarios/export/sentences.go":     {1, "old bundles have a step only as a sentence"},
+		"reports/internal/controlapi/model.go": {1, "the name of a member has its room"},
+		"reports/check/failedpublishes.go":     {1, "the name of a figure"},
+		"scenarios/explore/unused.go":          {1, "the name of an experiment"},
+		"scenarios/export/faults.go":           {1, "it finds the events of a step by the whole label"},
+		"scenarios/export/sentences.go":        {1, "old bundles have a step only as a sentence"},
 	})
 }

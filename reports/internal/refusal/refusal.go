@@ -8,8 +8,8 @@ import (
 	"slices"
 	"sort"
 
-	"github.com/unibus/unibus/reports/check/controlapi"
 	"github.com/unibus/unibus/reports/history"
+	"github.com/unibus/unibus/reports/internal/controlapi"
 )
 
 // Values of [history.Op.Err] with which JetStream refuses a conditional write.

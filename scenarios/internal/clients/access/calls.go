@@ -11,7 +11,6 @@ import (
 	"time"
 
 	"github.com/unibus/unibus/reports/check"
-	"github.com/unibus/unibus/reports/check/controlapi"
 	"github.com/unibus/unibus/reports/history"
 	"github.com/unibus/unibus/scenarios/workload"
 	"github.com/unibus/unibus/sut/base/await"
@@ -35,7 +34,7 @@ type Calls struct {
 	sets []*recordSet // the last one is in use
 
 	mu       sync.Mutex
-	inFlight map[*workload.Client]controlapi.Call
+	inFlight map[*workload.Client]history.ControlCall
 	wg       sync.WaitGroup
 }
 
@@ -55,17 +54,17 @@ func (w *Calls) Name() string { return "random calls of the control API" }
 
 // Setup implements Workload. Set up other workloads that add administrators first.
 func (w *Calls) Setup(ctx context.Context, e *workload.Env) error {
-	w.inFlight = map[*workload.Client]controlapi.Call{}
+	w.inFlight = map[*workload.Client]history.ControlCall{}
 	first, err := newRecordSet("api0-")
 	if err != nil {
 		return err
 	}
-	var admins controlapi.Record
-	if err := e.Control(ctx, "roles.show", controlapi.Request{Name: controlapi.RoleAdmin}, &admins); err != nil {
+	var admins history.ControlRecord
+	if err := e.Control(ctx, "roles.show", history.ControlRequest{Name: history.RoleAdmin}, &admins); err != nil {
 		return fmt.Errorf("count the administrators: %w", err)
 	}
 	if admins.Users == 0 { // otherwise the model cannot know who is the last one
-		first.roles = append(first.roles, controlapi.RoleAdmin, controlapi.RoleAdmin)
+		first.roles = append(first.roles, history.RoleAdmin, history.RoleAdmin)
 	}
 	w.sets = []*recordSet{first}
 	err = w.Connect(ctx, e, "caller", len(e.Cluster.Nodes()))
@@ -87,9 +86,9 @@ func (w *Calls) Run(ctx context.Context, e *workload.Env) (err error) {
 // Drain implements Workload: it reads every record, at one node after the other.
 func (w *Calls) Drain(ctx context.Context, _ *workload.Env) error {
 	for _, s := range w.sets {
-		for _, kind := range []string{controlapi.Users, controlapi.Roles, controlapi.Rooms} {
+		for _, kind := range []string{history.ControlUsers, history.ControlRoles, history.ControlRooms} {
 			for i, name := range s.names(kind) {
-				call := controlapi.Call{Method: kind + ".show", Request: controlapi.Request{Name: name}}
+				call := history.ControlCall{Method: kind + ".show", Request: history.ControlRequest{Name: name}}
 				w.call(ctx, w.Members[i%len(w.Members)], s, call)
 			}
 		}
@@ -123,7 +122,7 @@ func (w *Calls) start(ctx context.Context) (*sync.WaitGroup, error) {
 			kind = call.Kind()
 		}
 	}
-	done, first := &sync.WaitGroup{}, controlapi.Call{}
+	done, first := &sync.WaitGroup{}, history.ControlCall{}
 	for _, i := range rand.Perm(len(w.Members))[:1+rand.IntN(len(w.Members))] {
 		c := w.Members[i]
 		if _, busy := w.inFlight[c]; busy {
@@ -133,7 +132,7 @@ func (w *Calls) start(ctx context.Context) (*sync.WaitGroup, error) {
 		if first.Method == "" {
 			first = call
 		} else if rand.IntN(3) == 0 { // a race for one record
-			call = controlapi.Call{Method: first.Method, Request: s.request(first.Method, first.Request.Name)}
+			call = history.ControlCall{Method: first.Method, Request: s.request(first.Method, first.Request.Name)}
 		}
 		w.inFlight[c] = call
 		done.Add(1)
@@ -147,8 +146,8 @@ func (w *Calls) start(ctx context.Context) (*sync.WaitGroup, error) {
 
 func newRecordSet(prefix string) (*recordSet, error) {
 	s := &recordSet{prefix: prefix, revisions: map[string]uint64{}}
-	s.roles = append(s.names(controlapi.Roles), controlapi.RoleMember)
-	for range s.names(controlapi.Users) {
+	s.roles = append(s.names(history.ControlRoles), history.RoleMember)
+	for range s.names(history.ControlUsers) {
 		id, err := workload.NewIdentity()
 		if err != nil {
 			return nil, err
@@ -160,8 +159,8 @@ func newRecordSet(prefix string) (*recordSet, error) {
 
 // names are all that records of a kind can have. Two of the users look alike.
 func (s *recordSet) names(kind string) (names []string) {
-	for _, n := range map[string][]string{controlapi.Users: {"ann", "bob", "b0b", "eve"},
-		controlapi.Roles: {"clerk", "trader"}, controlapi.Rooms: {"desk", "floor"}}[kind] {
+	for _, n := range map[string][]string{history.ControlUsers: {"ann", "bob", "b0b", "eve"},
+		history.ControlRoles: {"clerk", "trader"}, history.ControlRooms: {"desk", "floor"}}[kind] {
 		names = append(names, s.prefix+n)
 	}
 	return names
@@ -169,14 +168,14 @@ func (s *recordSet) names(kind string) (names []string) {
 
 // Entries are repeated to make them more likely.
 var (
-	kindsOfRecords = []string{controlapi.Users, controlapi.Users, controlapi.Users, controlapi.Roles, controlapi.Rooms,
-		controlapi.Members, controlapi.Members}
+	kindsOfRecords = []string{history.ControlUsers, history.ControlUsers, history.ControlUsers, history.ControlRoles,
+		history.ControlRooms, history.ControlMembers, history.ControlMembers}
 	changeMethods = map[string][]string{
-		controlapi.Users: {"users.add", "users.add", "users.import", "users.import", "users.disable", "users.enable",
+		history.ControlUsers: {"users.add", "users.add", "users.import", "users.import", "users.disable", "users.enable",
 			"users.delete", "users.rotate", "users.setrole", "users.setexpiry"},
-		controlapi.Roles:   {"roles.put", "roles.put", "roles.delete"},
-		controlapi.Rooms:   {"rooms.create", "rooms.create", "rooms.update", "rooms.update", "rooms.delete"},
-		controlapi.Members: {"rooms.grant", "rooms.grant", "rooms.revoke"},
+		history.ControlRoles:   {"roles.put", "roles.put", "roles.delete"},
+		history.ControlRooms:   {"rooms.create", "rooms.create", "rooms.update", "rooms.update", "rooms.delete"},
+		history.ControlMembers: {"rooms.grant", "rooms.grant", "rooms.revoke"},
 	}
 	readMethods = []string{"users.show", "users.list", "roles.show", "roles.list", "rooms.show", "rooms.show",
 		"rooms.list"}
@@ -185,25 +184,25 @@ var (
 func pick[T any](of ...T) T { return of[rand.IntN(len(of))] }
 
 // draw returns a change of that kind of record, or any read.
-func (s *recordSet) draw(kind string) controlapi.Call {
+func (s *recordSet) draw(kind string) history.ControlCall {
 	method := pick(changeMethods[kind]...)
 	if rand.IntN(4) == 0 {
 		method = pick(readMethods...)
 	}
-	return controlapi.Call{Method: method, Request: s.request(method, "")}
+	return history.ControlCall{Method: method, Request: s.request(method, "")}
 }
 
 // request draws a request about the record with that name, or about any for "".
-func (s *recordSet) request(method, name string) controlapi.Request {
+func (s *recordSet) request(method, name string) history.ControlRequest {
 	kind, verb, _ := strings.Cut(method, ".")
-	r := controlapi.Request{Name: cmp.Or(name, pick(s.names(kind)...))}
-	user, role := pick(s.names(controlapi.Users)...), pick(s.roles...)
+	r := history.ControlRequest{Name: cmp.Or(name, pick(s.names(kind)...))}
+	user, role := pick(s.names(history.ControlUsers)...), pick(s.roles...)
 	subjects := []string{pick("api.a.>", "api.b.>")}
 	switch verb {
 	case "add", "import":
 		r.Key, r.Role, r.UnlessDeleted = pick(s.keys...), role, rand.IntN(4) == 0
 		if verb == "import" && rand.IntN(3) > 0 {
-			r.Second = &controlapi.Request{Name: user, Key: pick(s.keys...), Role: controlapi.RoleMember}
+			r.Second = &history.ControlRequest{Name: user, Key: pick(s.keys...), Role: history.RoleMember}
 		}
 	case "rotate":
 		r.Key = pick(s.keys...)
@@ -218,11 +217,11 @@ func (s *recordSet) request(method, name string) controlapi.Request {
 	case "update":
 		r.Owner, r.Subjects = pick("", user), pick(nil, subjects)
 	case "grant":
-		return controlapi.Request{Room: r.Name, User: user, Level: pick("member", "observer", "owner")}
+		return history.ControlRequest{Room: r.Name, User: user, Level: pick("member", "observer", "owner")}
 	case "revoke":
-		return controlapi.Request{Room: r.Name, User: user}
+		return history.ControlRequest{Room: r.Name, User: user}
 	case "list":
-		return controlapi.Request{Prefix: s.prefix, After: pick("", r.Name), Limit: rand.IntN(3)}
+		return history.ControlRequest{Prefix: s.prefix, After: pick("", r.Name), Limit: rand.IntN(3)}
 	}
 	conditional := []string{"disable", "enable", "rotate", "setrole", "setexpiry", "put", "update"}
 	if (slices.Contains(conditional, verb) || method == "users.delete") && rand.IntN(3) == 0 {
@@ -232,7 +231,7 @@ func (s *recordSet) request(method, name string) controlapi.Request {
 }
 
 // call makes and records one call, which the client's own node answers.
-func (w *Calls) call(ctx context.Context, c *workload.Client, s *recordSet, call controlapi.Call) {
+func (w *Calls) call(ctx context.Context, c *workload.Client, s *recordSet, call history.ControlCall) {
 	op := history.Op{Kind: history.Admin, Target: check.TargetAPI, Key: s.prefix, Value: check.Encode(call)}
 	c.Do(ctx, &op, changeTimeout, func(ctx context.Context) (err error) {
 		if call.Answer, op.Applied, err = ask(ctx, c, op.Node, call); err == nil {
@@ -252,31 +251,31 @@ func (w *Calls) call(ctx context.Context, c *workload.Client, s *recordSet, call
 }
 
 // ask returns the answer of a node, and the nodes that have confirmed a change.
-func ask(ctx context.Context, c *workload.Client, node string, call controlapi.Call) (a controlapi.Answer,
+func ask(ctx context.Context, c *workload.Client, node string, call history.ControlCall) (a history.ControlAnswer,
 	applied string, err error) {
 	method := strings.TrimSuffix(call.Method+"."+node, ".")
 	switch {
 	case call.Method == "users.import":
 		return askImport(ctx, c, method, call.Request)
 	case strings.HasSuffix(call.Method, ".show"):
-		a.Records = make([]controlapi.Record, 1)
+		a.Records = make([]history.ControlRecord, 1)
 		return a, "", c.Call(ctx, method, call.Request, &a.Records[0])
 	case call.Reads():
 		var page struct {
-			Users, Roles, Rooms []controlapi.Record
+			Users, Roles, Rooms []history.ControlRecord
 			Next                string
 		}
 		err = c.Call(ctx, method, call.Request, &page)
-		return controlapi.Answer{Records: slices.Concat(page.Users, page.Roles, page.Rooms), Next: page.Next}, "", err
+		return history.ControlAnswer{Records: slices.Concat(page.Users, page.Roles, page.Rooms), Next: page.Next}, "", err
 	}
 	var got change
 	err = c.Call(ctx, method, call.Request, &got)
-	return controlapi.Answer{Changed: got.Changed, Revision: got.Revision}, strings.Join(got.Applied, ","), err
+	return history.ControlAnswer{Changed: got.Changed, Revision: got.Revision}, strings.Join(got.Applied, ","), err
 }
 
-func askImport(ctx context.Context, c *workload.Client, method string, r controlapi.Request) (a controlapi.Answer,
-	applied string, err error) {
-	users := []controlapi.Request{r}
+func askImport(ctx context.Context, c *workload.Client, method string, r history.ControlRequest) (
+	a history.ControlAnswer, applied string, err error) {
+	users := []history.ControlRequest{r}
 	if users[0].Second = nil; r.Second != nil {
 		users = append(users, *r.Second)
 	}

@@ -12,14 +12,8 @@ import (
 	"reflect"
 	"slices"
 	"strings"
-)
 
-// Kinds of records.
-const (
-	Users   = "users"
-	Roles   = "roles"
-	Rooms   = "rooms"
-	Members = "members"
+	"github.com/unibus/unibus/reports/history"
 )
 
 // Codes of refusals that depend on the records.
@@ -28,89 +22,16 @@ const (
 	NotFound = "not_found"
 )
 
-// Roles that exist without a record. If a call uses RoleAdmin, the cluster must have no administrators
-// but those that the calls make.
-const (
-	RoleMember = "member"
-	RoleAdmin  = "admin"
-)
-
 const levelOwner = "owner"
 
-// A Request has the fields of all requests, under the API's names.
-type Request struct {
-	Name          string   `json:"name,omitempty"`
-	Expect        *uint64  `json:"expect,omitempty"`
-	Key           string   `json:"nkey,omitempty"`
-	Role          string   `json:"role,omitempty"`
-	Expires       string   `json:"expires,omitempty"`
-	UnlessDeleted bool     `json:"unless_deleted,omitempty"`
-	Publish       []string `json:"publish,omitempty"`
-	Owner         string   `json:"owner,omitempty"`
-	Subjects      []string `json:"subjects,omitempty"`
-	Room          string   `json:"room,omitempty"`
-	User          string   `json:"user,omitempty"`
-	Level         string   `json:"level,omitempty"`
-	Prefix        string   `json:"prefix,omitempty"`
-	After         string   `json:"after,omitempty"`
-	Limit         int      `json:"limit,omitempty"`
-	Second        *Request `json:"second,omitempty"` // user of an import, with the role [RoleMember]
-}
-
-// A Record is a user, a role or a room, as the API shows it.
-type Record struct {
-	Name     string            `json:"name"`
-	Revision uint64            `json:"revision,omitempty"` // 0 where the model cannot know it
-	Key      string            `json:"nkey,omitempty"`
-	Role     string            `json:"role,omitempty"`
-	Disabled bool              `json:"disabled,omitempty"`
-	Expires  string            `json:"expires,omitempty"`
-	Rooms    map[string]string `json:"rooms,omitempty"`
-	Publish  []string          `json:"publish,omitempty"`
-	Users    int               `json:"users,omitempty"`
-	Owner    string            `json:"owner,omitempty"`
-	Subjects []string          `json:"subjects,omitempty"`
-	Members  map[string]string `json:"members,omitempty"`
-}
-
-// An Answer is that to a change or to a read. A read of one record is a list of one.
-type Answer struct {
-	Changed  bool     `json:"changed,omitempty"`
-	Revision uint64   `json:"revision,omitempty"`
-	Records  []Record `json:"records,omitempty"`
-	Next     string   `json:"next,omitempty"`
-	Done     int      `json:"done,omitempty"` // users of an import, if it has a second one
-}
-
-// A Call is a request with its answer. An import of two users has no revision.
-type Call struct {
-	Method  string  `json:"method"` // such as "users.add"
-	Request Request `json:"request"`
-	Answer  Answer  `json:"answer,omitzero"`
-}
-
-// Kind is the kind of record that the call is about.
-func (c Call) Kind() string {
-	kind, verb, _ := strings.Cut(c.Method, ".")
-	if verb == "grant" || verb == "revoke" {
-		return Members
-	}
-	return kind
-}
-
-// Reads reports whether the call never changes anything.
-func (c Call) Reads() bool {
-	return strings.HasSuffix(c.Method, ".show") || strings.HasSuffix(c.Method, ".list")
-}
-
-// Known reports whether the model has the method.
-func (c Call) Known() bool { return methods[c.Method] != nil }
+// Knows reports whether the model has the method.
+func Knows(method string) bool { return methods[method] != nil }
 
 // A state has all records, by kind and name: "users/alice". It is never changed, only replaced.
 type state map[string]entry
 
 type entry struct {
-	Record
+	history.ControlRecord
 	Deleted   bool   `json:",omitempty"`
 	OwnerGone bool   `json:",omitempty"` // a room whose owner was deleted; a new user of that name is no owner
 	Level     string `json:",omitempty"` // of a member, whose name is "room.user"
@@ -123,7 +44,7 @@ func (s state) get(kind, name string) (entry, bool) {
 
 func (s state) has(kind, name string) bool {
 	_, ok := s.get(kind, name)
-	return ok || kind == Roles && (name == RoleMember || name == RoleAdmin)
+	return ok || kind == history.ControlRoles && (name == history.RoleMember || name == history.RoleAdmin)
 }
 
 // all returns the records of a kind that fit, in the order of their names. Nil fits all.
@@ -138,21 +59,21 @@ func (s state) all(kind string, fits func(entry) bool) (found []entry) {
 }
 
 func (s state) usersWith(role string) int {
-	return len(s.all(Users, func(u entry) bool { return u.Role == role }))
+	return len(s.all(history.ControlUsers, func(u entry) bool { return u.Role == role }))
 }
 
 // level is that of a user in a room, or "".
 func (s state) level(room, user string) string {
-	if r, _ := s.get(Rooms, room); r.Owner == user && !r.OwnerGone {
+	if r, _ := s.get(history.ControlRooms, room); r.Owner == user && !r.OwnerGone {
 		return levelOwner
 	}
-	m, _ := s.get(Members, room+"."+user)
+	m, _ := s.get(history.ControlMembers, room+"."+user)
 	return m.Level
 }
 
 // A decision is what the API may do with a call in one state.
 type decision struct {
-	Call
+	history.ControlCall
 	state
 
 	refusals []string // codes of all reasons against the call; the daemon may give any of them
@@ -160,7 +81,7 @@ type decision struct {
 	// late is set for a change without an answer. It may take effect long after the daemon has looked at
 	// the other kinds of records.
 	late bool
-	want Answer
+	want history.ControlAnswer
 }
 
 // refuse notes a reason against the call, if it holds.
@@ -212,12 +133,12 @@ func (d *decision) remove(member func(room, user string) bool) {
 	name := d.Request.Name
 	_, known := d.state[d.Kind()+"/"+name]
 	d.refuse(!known, NotFound)
-	if d.put(entry{Record: Record{Name: name}, Deleted: true}); !d.want.Changed || member == nil {
+	if d.put(entry{ControlRecord: history.ControlRecord{Name: name}, Deleted: true}); !d.want.Changed || member == nil {
 		return
 	}
-	for _, m := range d.all(Members, nil) {
+	for _, m := range d.all(history.ControlMembers, nil) {
 		if room, user, _ := strings.Cut(m.Name, "."); member(room, user) {
-			delete(d.state, Members+"/"+m.Name)
+			delete(d.state, history.ControlMembers+"/"+m.Name)
 		}
 	}
 }
@@ -251,14 +172,15 @@ var lookalikes = strings.NewReplacer("0", "o", "1", "l", "_", "-")
 
 func (d *decision) addUser() {
 	r := d.Request
-	if u, ok := d.get(Users, r.Name); ok {
+	if u, ok := d.get(history.ControlUsers, r.Name); ok {
 		d.refuse(u.Key != r.Key, Conflict)
 		d.put(u)
 		return
 	}
-	similar := d.all(Users, func(u entry) bool { return lookalikes.Replace(u.Name) == lookalikes.Replace(r.Name) })
-	d.refuse(len(similar) > 0 || r.UnlessDeleted && d.state[Users+"/"+r.Name].Deleted, Conflict)
-	u := entry{Record: Record{Name: r.Name, Expires: r.Expires}}
+	looksAlike := func(u entry) bool { return lookalikes.Replace(u.Name) == lookalikes.Replace(r.Name) }
+	similar := d.all(history.ControlUsers, looksAlike)
+	d.refuse(len(similar) > 0 || r.UnlessDeleted && d.state[history.ControlUsers+"/"+r.Name].Deleted, Conflict)
+	u := entry{ControlRecord: history.ControlRecord{Name: r.Name, Expires: r.Expires}}
 	d.setKey(&u)
 	d.setRole(&u)
 	d.put(u)
@@ -269,7 +191,7 @@ func (d *decision) importUsers() {
 	if d.addUser(); d.Request.Second == nil {
 		return
 	}
-	second := &decision{Call: Call{Method: d.Method, Request: *d.Request.Second}, state: d.state}
+	second := &decision{ControlCall: history.ControlCall{Method: d.Method, Request: *d.Request.Second}, state: d.state}
 	second.addUser()
 	d.want.Done, d.want.Revision = 1, 0
 	if !second.certain {
@@ -286,28 +208,29 @@ func changeUser(change func(*decision, *entry)) func(*decision) {
 	}
 }
 
-func administers(u entry) bool { return u.Role == RoleAdmin && !u.Disabled && u.Expires == "" }
+func administers(u entry) bool { return u.Role == history.RoleAdmin && !u.Disabled && u.Expires == "" }
 
 // keepAdmin refuses to make next of the user that the request names, if that is the last administrator.
 func (d *decision) keepAdmin(next entry) {
-	admins := d.all(Users, administers)
+	admins := d.all(history.ControlUsers, administers)
 	d.refuse(len(admins) == 1 && admins[0].Name == d.Request.Name && !administers(next), Conflict)
 }
 
 func (d *decision) setKey(u *entry) {
 	u.Key = d.Request.Key
-	d.refuse(len(d.all(Users, func(o entry) bool { return o.Key == u.Key && o.Name != u.Name })) > 0, Conflict)
+	sharesKey := func(o entry) bool { return o.Key == u.Key && o.Name != u.Name }
+	d.refuse(len(d.all(history.ControlUsers, sharesKey)) > 0, Conflict)
 }
 
 func (d *decision) setRole(u *entry) {
 	u.Role = d.Request.Role
-	d.refuseAcross(!d.has(Roles, u.Role), NotFound)
+	d.refuseAcross(!d.has(history.ControlRoles, u.Role), NotFound)
 }
 
 func (d *decision) deleteUser() {
 	name := d.Request.Name
-	owned := d.all(Rooms, func(r entry) bool { return r.Owner == name })
-	if u, ok := d.get(Users, name); ok {
+	owned := d.all(history.ControlRooms, func(r entry) bool { return r.Owner == name })
+	if u, ok := d.get(history.ControlUsers, name); ok {
 		d.expect(u, true)
 		d.keepAdmin(entry{})
 		d.refuseAcross(len(owned) > 0, Conflict)
@@ -315,28 +238,28 @@ func (d *decision) deleteUser() {
 	if d.remove(func(_, user string) bool { return user == name }); d.want.Changed {
 		for _, r := range owned {
 			r.OwnerGone = true
-			d.state[Rooms+"/"+r.Name] = r
+			d.state[history.ControlRooms+"/"+r.Name] = r
 		}
 	}
 }
 
 func (d *decision) putRole() {
-	d.expect(d.get(Roles, d.Request.Name))
-	d.put(entry{Record: Record{Name: d.Request.Name, Publish: d.Request.Publish}})
+	d.expect(d.get(history.ControlRoles, d.Request.Name))
+	d.put(entry{ControlRecord: history.ControlRecord{Name: d.Request.Name, Publish: d.Request.Publish}})
 }
 
 func (d *decision) deleteRole() {
-	d.refuseAcross(d.has(Roles, d.Request.Name) && d.usersWith(d.Request.Name) > 0, Conflict)
+	d.refuseAcross(d.has(history.ControlRoles, d.Request.Name) && d.usersWith(d.Request.Name) > 0, Conflict)
 	d.remove(nil)
 }
 
 func (d *decision) createRoom() {
 	r := d.Request
-	room, ok := d.get(Rooms, r.Name)
+	room, ok := d.get(history.ControlRooms, r.Name)
 	if ok {
 		d.refuse(room.Owner != r.Owner || !slices.Equal(room.Subjects, r.Subjects), Conflict)
 	} else {
-		room = entry{Record: Record{Name: r.Name, Subjects: r.Subjects}}
+		room = entry{ControlRecord: history.ControlRecord{Name: r.Name, Subjects: r.Subjects}}
 		d.setOwner(&room)
 	}
 	d.put(room)
@@ -354,7 +277,7 @@ func (d *decision) updateRoom() {
 }
 
 func (d *decision) setOwner(room *entry) {
-	room.Owner, room.OwnerGone = d.Request.Owner, !d.has(Users, d.Request.Owner)
+	room.Owner, room.OwnerGone = d.Request.Owner, !d.has(history.ControlUsers, d.Request.Owner)
 	d.refuseAcross(room.OwnerGone, NotFound)
 }
 
@@ -364,11 +287,11 @@ func (d *decision) deleteRoom() {
 
 func (d *decision) setLevel() {
 	r := d.Request
-	room, ok := d.get(Rooms, r.Room)
-	d.refuse(!ok || !d.has(Users, r.User), NotFound)
+	room, ok := d.get(history.ControlRooms, r.Room)
+	d.refuse(!ok || !d.has(history.ControlUsers, r.User), NotFound)
 	d.refuseAcross(room.Owner == r.User && r.Level != levelOwner, Conflict)
 	if d.late || d.level(r.Room, r.User) != r.Level {
-		d.put(entry{Record: Record{Name: r.Room + "." + r.User}, Level: r.Level})
+		d.put(entry{ControlRecord: history.ControlRecord{Name: r.Room + "." + r.User}, Level: r.Level})
 	}
 }
 
@@ -376,19 +299,19 @@ func (d *decision) show() {
 	r := d.shown(d.existing())
 	levels := map[string]string{}
 	switch d.Kind() {
-	case Users:
-		for _, room := range d.all(Rooms, nil) {
+	case history.ControlUsers:
+		for _, room := range d.all(history.ControlRooms, nil) {
 			levels[room.Name] = d.level(room.Name, r.Name)
 		}
 		r.Rooms = levels
-	case Rooms:
-		for _, user := range d.all(Users, nil) {
+	case history.ControlRooms:
+		for _, user := range d.all(history.ControlUsers, nil) {
 			levels[user.Name] = d.level(r.Name, user.Name)
 		}
 		r.Members = levels
 	}
 	maps.DeleteFunc(levels, func(_, level string) bool { return level == "" })
-	d.want.Records = []Record{r}
+	d.want.Records = []history.ControlRecord{r}
 }
 
 func (d *decision) list() {
@@ -401,9 +324,9 @@ func (d *decision) list() {
 	}
 }
 
-func (d *decision) shown(e entry) Record {
-	if d.Kind() == Roles {
+func (d *decision) shown(e entry) history.ControlRecord {
+	if d.Kind() == history.ControlRoles {
 		e.Users = d.usersWith(e.Name)
 	}
-	return e.Record
+	return e.ControlRecord
 }

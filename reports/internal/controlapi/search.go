@@ -22,7 +22,7 @@ var ErrTooOpen = errors.New("too many changes have no answer")
 // after its invocation. If it has failed, Op.Err is the code of the refusal.
 type Step struct {
 	Op *history.Op
-	Call
+	history.ControlCall
 }
 
 // A Mismatch is the first answer that no order of the calls explains.
@@ -109,7 +109,7 @@ func advance(todo []candidate, s Step, others []Step) (next []candidate, err err
 }
 
 func (s Step) decide(before state) *decision {
-	d := &decision{Call: s.Call, state: before, late: s.Op.Outcome == history.Unknown}
+	d := &decision{ControlCall: s.ControlCall, state: before, late: s.Op.Outcome == history.Unknown}
 	methods[s.Method](d)
 	return d
 }
@@ -123,9 +123,9 @@ func (s Step) apply(before state) []state {
 		return nil
 	case d.late && d.want.Changed && s.Request.Owner != "":
 		// The owner may have been deleted and added again since the daemon looked.
-		gone, room := maps.Clone(d.state), d.state[Rooms+"/"+s.Request.Name]
+		gone, room := maps.Clone(d.state), d.state[history.ControlRooms+"/"+s.Request.Name]
 		room.OwnerGone = true
-		gone[Rooms+"/"+room.Name] = room
+		gone[history.ControlRooms+"/"+room.Name] = room
 		return []state{d.state, gone}
 	case d.late && d.want.Changed, !d.late && d.answers():
 		return []state{d.state}
