@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"github.com/unibus/unibus/reports/history"
-	"github.com/unibus/unibus/reports/replicas"
+	"github.com/unibus/unibus/scenarios/internal/base/replicas"
 	"github.com/unibus/unibus/sut/cluster"
 	"github.com/unibus/unibus/sut/cluster/observe"
 	"github.com/unibus/unibus/sut/store"

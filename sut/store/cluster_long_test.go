@@ -14,7 +14,6 @@ import (
 
 	"github.com/nats-io/nats.go/jetstream"
 
-	"github.com/unibus/unibus/reports/replicas"
 	"github.com/unibus/unibus/sut/store"
 )
 
@@ -96,17 +95,19 @@ func TestReplicasAgree(t *testing.T) {
 	var digests [2]string
 	for i, n := range all {
 		n.stop(syscall.SIGTERM)
-		rs, err := replicas.ReadAt(context.Background(), n.dir, fmt.Sprintf("n%d", i+1), at)
+		streams, err := store.Streams(n.dir)
 		must(t, err)
-		if len(rs) != 2 {
-			t.Fatalf("n%d: got %+v", i+1, rs)
+		if len(streams) != 2 {
+			t.Fatalf("n%d: got %+v", i+1, streams)
 		}
-		for j, r := range rs { // KV_B, R
+		for j, s := range streams { // KV_B, R
+			r, err := s.ReadAt(context.Background(), at)
+			must(t, err)
 			got := streamState{Msgs: r.Msgs, Bytes: r.Bytes, First: r.First, Last: r.Last, NumDeleted: r.Deleted}
 			if i == 0 {
 				digests[j], states[j] = r.Digest, got
 			}
-			if r.Err != "" || r.Damaged > 0 || r.Replicas != 3 || got != states[j] || r.Digest != digests[j] {
+			if r.Corrupt() > 0 || s.Config.Replicas != 3 || got != states[j] || r.Digest != digests[j] {
 				t.Errorf("got %+v, n1 has %+v %s", r, states[j], digests[j])
 			}
 		}

@@ -14,7 +14,6 @@ import (
 
 	"github.com/nats-io/nats.go/jetstream"
 
-	"github.com/unibus/unibus/reports/replicas"
 	"github.com/unibus/unibus/sut/store"
 )
 
@@ -352,13 +351,11 @@ func TestUnreadableStreams(t *testing.T) {
 		t.Run(c.name, func(t *testing.T) {
 			dir := cloned(t, root)
 			c.do(dir)
-			rs, err := replicas.Read(context.Background(), dir, "n1")
-			must(t, err)
-			if len(rs) != 1 || rs[0].Err == "" || rs[0].Digest != "" || rs[0].Msgs != 0 {
-				t.Fatalf("got %+v", rs)
-			}
 			all, err := store.Streams(dir)
 			must(t, err)
+			if len(all) != 1 {
+				t.Fatalf("got %+v", all)
+			}
 			if _, err := all[0].Read(context.Background()); !errors.Is(err, c.want) {
 				t.Errorf("got %v, want %v", err, c.want)
 			}
@@ -382,17 +379,8 @@ func TestRoots(t *testing.T) {
 			t.Errorf("%s: got %v", r, err)
 		}
 	}
-	rs, err := replicas.Read(context.Background(), root, "n7")
-	must(t, err)
-	c := readCopy(t, root, damageStream)
-	if len(rs) != 1 || rs[0].Node != "n7" || rs[0].Source != "blocks" || rs[0].Digest != c.Digest ||
-		rs[0].Last != damageMsgs || rs[0].Replicas != 1 {
-		t.Errorf("got %+v", rs)
-	}
-	ctx, cancel := context.WithCancel(context.Background())
-	cancel()
-	if _, err := replicas.Read(ctx, root, "n7"); !errors.Is(err, context.Canceled) {
-		t.Errorf("canceled: got %v", err)
+	if c := readCopy(t, root, damageStream); c.Last != damageMsgs {
+		t.Errorf("got %+v", c)
 	}
 }
 

@@ -8,8 +8,8 @@ import (
 	"slices"
 
 	"github.com/unibus/unibus/reports/history"
-	stored "github.com/unibus/unibus/reports/replicas"
 	"github.com/unibus/unibus/scenarios/engine"
+	stored "github.com/unibus/unibus/scenarios/internal/base/replicas"
 	"github.com/unibus/unibus/sut/cluster"
 	"github.com/unibus/unibus/sut/cluster/observe"
 	"github.com/unibus/unibus/sut/store"
