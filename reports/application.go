@@ -103,7 +103,7 @@ func describeTraffic(x *history.Traffic) string {
 	if x.Kind == history.AppLog {
 		return x.Text
 	}
-	parts := []string{joinSome(" ", string(x.Kind), x.Subject)}
+	parts := []string{text.JoinSome(" ", string(x.Kind), x.Subject)}
 	add := func(has bool, format string, args ...any) {
 		if has {
 			parts = append(parts, fmt.Sprintf(format, args...))
@@ -114,7 +114,7 @@ func describeTraffic(x *history.Traffic) string {
 	}
 	add(len(x.Values) > 0, "value %s", strings.Join(x.Values, " "))
 	add(x.MsgID != "", "Nats-Msg-Id %s", x.MsgID)
-	add(x.Seq > 0, "%s #%d", joinSome("/", x.Stream, x.Consumer), x.Seq)
+	add(x.Seq > 0, "%s #%d", text.JoinSome("/", x.Stream, x.Consumer), x.Seq)
 	add(x.Count > 1, "delivery %d", x.Count)
 	add(x.Duplicate, "a duplicate")
 	add(x.Done > 0, "%s after %s", x.Outcome, text.Duration(x.Done-x.At))

@@ -108,4 +108,4 @@ func finishedAttempt(id string, p Proof) journal.Attempt {
 	return a
 }
 
-func journalReason(why string) string { return text.Ellipsis(OneLine(why), maxJournalReason) }
+func journalReason(why string) string { return text.Ellipsis(text.OneLine(why), maxJournalReason) }

@@ -7,6 +7,7 @@ import (
 	"github.com/unibus/unibus/reports/check"
 	"github.com/unibus/unibus/reports/history"
 	"github.com/unibus/unibus/reports/internal/cause"
+	"github.com/unibus/unibus/reports/text"
 )
 
 // This file groups a run's failed claims by root cause. One event often fails several claims, and separate diagnoses
@@ -99,7 +100,7 @@ func (p Proof) diagnoseCause(r ClaimResult, chain cause.Chain) Diagnosis {
 	}
 	if r.Claim.ID == cause.ClaimExits { // the failure is the exit itself, not a consequence of it
 		d.Observed = exit.Text
-		d.Fix = joinSome(" ", exit.Fix, d.Fix)
+		d.Fix = text.JoinSome(" ", exit.Fix, d.Fix)
 	} else {
 		d.Observed = exit.Text + asAResult + d.Observed
 		d.Fix = exit.Fix

@@ -62,7 +62,8 @@ func (p Proof) diagnose(r ClaimResult) Diagnosis {
 
 func newDiagnosis(r ClaimResult) Diagnosis {
 	return Diagnosis{Claim: r.Claim.ID, FormerID: r.Claim.FormerID, Code: r.Result.Code, Expected: r.Claim.Text,
-		Observed: sentence(r.Result.Reason), Evidence: r.Result.Witnesses, Fix: cmp.Or(r.Result.Fix, appAdvice[r.Claim.ID])}
+		Observed: text.Sentence(r.Result.Reason), Evidence: r.Result.Witnesses,
+		Fix: cmp.Or(r.Result.Fix, appAdvice[r.Claim.ID])}
 }
 
 // faultOf returns [Diagnosis.Fault] for r: the result's suspects, or else the faults near the start of the failure.
@@ -149,7 +150,7 @@ func (c Claim) failedWith(w check.Warning) ClaimResult {
 
 func (p Proof) diagnoseWarning(r ClaimResult, exposure cause.Exposure) Diagnosis {
 	w := r.Result
-	d := Diagnosis{Claim: r.Claim.ID, Code: w.Code, Observed: sentence(w.Reason), Evidence: w.Witnesses, Fix: w.Fix}
+	d := Diagnosis{Claim: r.Claim.ID, Code: w.Code, Observed: text.Sentence(w.Reason), Evidence: w.Witnesses, Fix: w.Fix}
 	d.Fault = noFaultTied
 	if !recoveredFromAllFaults(exposure, inFlightWindow) {
 		d.Fault = p.nameFaults(d, exposure, inFlightWindow)
@@ -252,7 +253,7 @@ func (d Diagnosis) fields(maxWitnesses int) []field {
 	for _, line := range d.Output {
 		all = append(all, field{"Output", line})
 	}
-	all = append(all, field{"Led to", someOf(d.Consequences)}, field{"Fix", d.Fix})
+	all = append(all, field{"Led to", text.SomeOf(d.Consequences)}, field{"Fix", d.Fix})
 	return slices.DeleteFunc(all, func(f field) bool { return f.text == "" })
 }
 
@@ -266,9 +267,9 @@ const maxField = 800
 
 // formatBlock formats d as wrapped lines, with prefix before the title.
 func (d Diagnosis) formatBlock(prefix string, columns int) string {
-	s := text.Wrap(prefix, OneLine(d.title()), columns)
+	s := text.Wrap(prefix, text.OneLine(d.title()), columns)
 	for _, f := range d.fields(shownEvidence) {
-		s += text.Wrap(fmt.Sprintf("  %-10s", f.label), text.Ellipsis(OneLine(f.text), maxField), columns)
+		s += text.Wrap(fmt.Sprintf("  %-10s", f.label), text.Ellipsis(text.OneLine(f.text), maxField), columns)
 	}
 	return s
 }

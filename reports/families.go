@@ -76,7 +76,7 @@ func (core coreFamily) line(members family, incomplete bool) familyLine {
 		writeTimes := members.values(check.Pass, check.Availability{}, core.writeTimeFigure)
 		line.timedTargets = largest(writeTimes...).scope
 	} else {
-		line.sentences = []string{joinSome(": ", worst.Evidence.Name(), worst.briefReason())}
+		line.sentences = []string{text.JoinSome(": ", worst.Evidence.Name(), worst.briefReason())}
 	}
 	if status == StatusPass && incomplete {
 		status = StatusInconclusive

@@ -3,7 +3,6 @@ package reports
 import (
 	"cmp"
 	"fmt"
-	"slices"
 	"strings"
 
 	"github.com/unibus/unibus/reports/check"
@@ -50,7 +49,7 @@ func notExamined(proofs []Proof) []string {
 			own = []string{"The scenario did not run: " + p.Evidence.NotRun}
 		}
 		for _, s := range own {
-			if s = sentence(s); where[s] == nil {
+			if s = text.Sentence(s); where[s] == nil {
 				all = append(all, s)
 			}
 			where[s] = append(where[s], p.Evidence.Name())
@@ -243,10 +242,10 @@ func (h highlights) Rest() string {
 		parts = append(parts, "longest application outage "+text.Number(h.AppGap)+" s")
 	}
 	if h.Faults > 0 {
-		parts = append(parts, plural(h.Faults, "fault"))
+		parts = append(parts, text.Plural(h.Faults, "fault"))
 	}
 	if h.Actions > 0 {
-		parts = append(parts, plural(h.Actions, "operator action"))
+		parts = append(parts, text.Plural(h.Actions, "operator action"))
 	}
 	return strings.Join(parts, ", ")
 }
@@ -260,13 +259,8 @@ func (h highlights) Times() string {
 	if h.Recovery > 0 {
 		parts = append(parts, "converged within "+text.Number(h.Recovery)+" s")
 	}
-	return joinSome(", ", parts...)
+	return text.JoinSome(", ", parts...)
 }
 
 // String has all figures on one line.
-func (h highlights) String() string { return joinSome(", ", h.Loss(), h.Rest()) }
-
-// joinSome joins the parts that are not empty.
-func joinSome(sep string, parts ...string) string {
-	return strings.Join(slices.DeleteFunc(parts, func(s string) bool { return s == "" }), sep)
-}
+func (h highlights) String() string { return text.JoinSome(", ", h.Loss(), h.Rest()) }

@@ -60,7 +60,7 @@ func newPage(title, script string) (page, error) {
 func parse(name string) (*template.Template, error) {
 	return template.New(name).Funcs(template.FuncMap{
 		"stamp": text.Stamp, "ms": millisOf, "thousands": text.Thousands, "millis": text.Duration, "figure": figureLine,
-		"name": figureName, "plural": plural, "short": text.Ellipsis, "unfolded": unfolded,
+		"name": figureName, "plural": text.Plural, "short": text.Ellipsis, "unfolded": unfolded,
 		"undated": text.Undated,
 		"number":  text.Number, "word": Status.Word,
 		"time": func(t time.Time) string { return t.UTC().Format("2006-01-02 15:04:05 UTC") },
@@ -269,7 +269,7 @@ func (v *claimView) figures() {
 
 // compactParams is the checker with its parameters on one line.
 func compactParams(c Claim) string {
-	b := brief(c.Spec.Params)
+	b := text.BriefJSON(c.Spec.Params)
 	if b == "null" {
 		b = "{}"
 	}

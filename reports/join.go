@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/unibus/unibus/reports/history"
+	"github.com/unibus/unibus/reports/text"
 )
 
 // ErrShards is wrapped by Join: the folders are not the shards of one run.
@@ -147,7 +148,7 @@ func (c *Consistent) Add(dir string, ev Evidence) string {
 		if was.value != p[1] {
 			return fmt.Sprintf("%s is from another run than %s: its %s is %s, not %s; run its scenarios again into "+
 				"an empty folder",
-				dir, was.dir, p[0], brief(cmp.Or(p[1], "(none)")), brief(cmp.Or(was.value, "(none)")))
+				dir, was.dir, p[0], text.BriefJSON(cmp.Or(p[1], "(none)")), text.BriefJSON(cmp.Or(was.value, "(none)")))
 		}
 	}
 	if ev.Format == firstEvidenceFormat { // it has no plan, so the bundles that are there stand for one

@@ -220,7 +220,7 @@ func conclude(p Proof) (Status, string) {
 	ev := p.Evidence
 	switch {
 	case ev.NotRun != "":
-		return StatusNotRun, "Not run: " + sentence(ev.NotRun)
+		return StatusNotRun, "Not run: " + text.Sentence(ev.NotRun)
 	case len(ev.Errors) > 0:
 		return StatusInconclusive, whyNotPassed(p, t)
 	case len(t.failed) > 0:
@@ -248,23 +248,23 @@ func whyNotPassed(p Proof, t tally) string {
 	if errs := p.Evidence.Errors; len(errs) > 0 {
 		harness := p.blame(errs[0])
 		if p.worstHarm() == check.HarmCrash {
-			return joinSome(" ", failed, p.Stopped, harness, foldedText(folded))
+			return text.JoinSome(" ", failed, p.Stopped, harness, foldedText(folded))
 		}
 		if failed != "" {
 			failed = "These claims failed as well: " + claimIDs(t.failed) + "."
 		}
-		return joinSome(" ", p.Stopped, harness, failed, foldedText(folded))
+		return text.JoinSome(" ", p.Stopped, harness, failed, foldedText(folded))
 	}
 	switch {
 	case failed == "":
 		open := p.explain(slices.DeleteFunc(t.open, p.cutOff), "could not be checked")
-		return joinSome(" ", p.Stopped, foldedText(folded), open)
+		return text.JoinSome(" ", p.Stopped, foldedText(folded), open)
 	case p.worstHarm() < check.HarmOutage:
-		return joinSome(" ", failed, p.Stopped, foldedText(folded))
+		return text.JoinSome(" ", failed, p.Stopped, foldedText(folded))
 	case p.Stopped != "":
-		failed = plural(len(t.failed), "claim") + " failed: " + claimIDs(t.failed) + "."
+		failed = text.Plural(len(t.failed), "claim") + " failed: " + claimIDs(t.failed) + "."
 	}
-	return joinSome(" ", p.Stopped, failed, foldedText(folded))
+	return text.JoinSome(" ", p.Stopped, failed, foldedText(folded))
 }
 
 // explain gives the reason of the first of some claims, and names its consequences and the others.
@@ -276,13 +276,13 @@ func (p Proof) explain(claims []ClaimResult, what string) string {
 	why := fmt.Sprintf("%s %s (%s): %s", r.Claim.ID, what, r.Result.Code, p.observed(r))
 	consequences := p.diagnose(r).Consequences
 	if len(consequences) > 0 {
-		why += fmt.Sprintf(" As a consequence, %s %s.", someOf(consequences), what)
+		why += fmt.Sprintf(" As a consequence, %s %s.", text.SomeOf(consequences), what)
 	}
 	others := slices.DeleteFunc(slices.Clone(claims[1:]), func(other ClaimResult) bool {
 		return slices.Contains(consequences, other.Claim.ID)
 	})
 	if len(others) > 0 {
-		why += fmt.Sprintf(" %s %s: %s.", plural(len(others), "more claim"), what, claimIDs(others))
+		why += fmt.Sprintf(" %s %s: %s.", text.Plural(len(others), "more claim"), what, claimIDs(others))
 	}
 	return why
 }
@@ -300,7 +300,7 @@ func (p Proof) observed(r ClaimResult) string {
 	switch r.Claim.Spec.Checker {
 	case check.Assertions{}.Name(), check.Converged{}.Name(), check.Measured{}.Name(), check.Races{}.Name():
 		if first := d.Evidence[0].Text; !strings.Contains(why, first) {
-			why += " First: " + sentence(text.Ellipsis(OneLine(first), maxQuoted))
+			why += " First: " + text.Sentence(text.Ellipsis(text.OneLine(first), maxQuoted))
 		}
 	}
 	return why
@@ -311,16 +311,7 @@ func claimIDs(claims []ClaimResult) string {
 	for _, r := range claims {
 		ids = append(ids, r.Claim.ID)
 	}
-	return someOf(ids)
-}
-
-// someOf lists the first names, and counts the others.
-func someOf(names []string) string {
-	const most = 12
-	if len(names) <= most {
-		return strings.Join(names, ", ")
-	}
-	return fmt.Sprintf("%s and %d more", strings.Join(names[:most], ", "), len(names)-most)
+	return text.SomeOf(ids)
 }
 
 // caveat ends [Proof.Why], so that whoever quotes a verdict also quotes its warnings, and what it
@@ -330,7 +321,7 @@ func (p Proof) caveat() (s string) {
 		s += " Warning: " + d.Observed
 	}
 	for _, what := range p.Evidence.NotExamined {
-		s += " " + notExaminedLabel + sentence(what)
+		s += " " + notExaminedLabel + text.Sentence(what)
 	}
 	return s
 }
@@ -341,10 +332,10 @@ func (p Proof) reason() string { return strings.TrimSuffix(p.Why, p.caveat()) }
 func whyPassed(t tally) string {
 	var parts []string
 	if t.claims > 0 {
-		parts = append(parts, fmt.Sprintf("%d of %s verified.", t.verified, plural(t.claims, "claim")))
+		parts = append(parts, fmt.Sprintf("%d of %s verified.", t.verified, text.Plural(t.claims, "claim")))
 	}
 	if t.controls > 0 {
-		parts = append(parts, plural(t.controls, "negative control")+" failed as expected.")
+		parts = append(parts, text.Plural(t.controls, "negative control")+" failed as expected.")
 	}
 	switch {
 	case t.corrupted > 0:
@@ -357,7 +348,7 @@ func whyPassed(t tally) string {
 
 func selfTestText(t tally) string {
 	return fmt.Sprintf("Self-test: the checkers detected %d of %s", t.detected,
-		plural(t.corrupted, "corrupted history", "corrupted histories"))
+		text.Plural(t.corrupted, "corrupted history", "corrupted histories"))
 }
 
 func duplicateID(cs []Claim) string {
@@ -369,25 +360,4 @@ func duplicateID(cs []Claim) string {
 		seen[c.ID] = true
 	}
 	return ""
-}
-
-// plural is "1 claim" or "2 claims"; many replaces the added s.
-func plural(n int, one string, many ...string) string {
-	word := one + "s"
-	if len(many) > 0 {
-		word = many[0]
-	}
-	if n == 1 {
-		word = one
-	}
-	return fmt.Sprintf("%s %s", text.Thousands(n), word)
-}
-
-// sentence ends s with a full stop.
-func sentence(s string) string {
-	s = strings.TrimSpace(s)
-	if s == "" || strings.ContainsAny(s[len(s)-1:], ".!?") {
-		return s
-	}
-	return s + "."
 }

@@ -8,7 +8,9 @@ import (
 	"strings"
 	"time"
 
+	"github.com/unibus/unibus/reports/bundle"
 	"github.com/unibus/unibus/reports/check"
+	"github.com/unibus/unibus/reports/text"
 )
 
 // This file verifies bundles that were written in an earlier format or checked under earlier rules. A bundle holds a
@@ -63,7 +65,7 @@ func verifyLegacyProof(stored Proof, bundle *Sealed) (*judgement, error) {
 			unconfirmed = append(unconfirmed, now.Claim.ID)
 			disagreements = append(disagreements, fmt.Sprintf("%s is recorded as %s; this version says %s: %s", now.Claim.ID,
 				verdictWithCode(was.Result.Verdict, was.Result.Code),
-				verdictWithCode(now.Result.Verdict, now.Result.Code), sentence(now.Result.Reason)))
+				verdictWithCode(now.Result.Verdict, now.Result.Code), text.Sentence(now.Result.Reason)))
 		}
 	}
 	j := &judgement{sealed: bundle, proof: stored, legacy: true, recorded: unconfirmed}
@@ -106,7 +108,7 @@ func (j *judgement) explainLegacy(unconfirmed, disagreements []string) {
 	format, claims := j.proof.Format, len(j.proof.Claims)
 	j.notes = append([]string{fmt.Sprintf("an earlier version wrote this bundle (%s): its digests were checked, and "+
 		"%d of %s judged again with the same verdict; figures, self-tests and reports are as recorded", format,
-		claims-len(unconfirmed), plural(claims, "claim was", "claims were"))}, disagreements...)
+		claims-len(unconfirmed), text.Plural(claims, "claim was", "claims were"))}, disagreements...)
 	earlier := "has the earlier format " + format
 	if format == ProofFormat {
 		earlier = "was judged by earlier rules"

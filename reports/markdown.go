@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+
+	"github.com/unibus/unibus/reports/text"
 )
 
 // indexMarkdown is the index as Markdown, for places that show no HTML page, such as the summary of
@@ -68,7 +70,7 @@ func markdownResult(r indexRow) string {
 
 // markdownText escapes text from outside, and keeps it on one line within one cell.
 func markdownText(s string) string {
-	return markdownEscapes.Replace(strings.Join(strings.Fields(Printable(s)), " "))
+	return markdownEscapes.Replace(strings.Join(strings.Fields(text.Printable(s)), " "))
 }
 
 // GitHub takes the text between two dollar signs, as in $JS.API and $KV, for a formula.

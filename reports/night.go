@@ -5,6 +5,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/unibus/unibus/reports/text"
 )
 
 // This file compares a nightly run with earlier ones. The matrix is the report's table of scenarios by builds. Each
@@ -51,7 +53,7 @@ func OutcomeOf(build string, p Proof) Outcome {
 
 // String returns the verdict, followed by the IDs of the failed claims.
 func (o Outcome) String() string {
-	return joinSome(" ", o.Status.Word(), strings.Join(o.Failed, ", "))
+	return text.JoinSome(" ", o.Status.Word(), strings.Join(o.Failed, ", "))
 }
 
 // annotate adds earlier outcomes to a matrix cell, and marks a known failure. It returns a description of the change

@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"slices"
 
+	"github.com/unibus/unibus/reports/bundle"
 	"github.com/unibus/unibus/reports/check"
 	"github.com/unibus/unibus/reports/internal/ledger"
 )

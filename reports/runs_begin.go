@@ -8,6 +8,8 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+
+	"github.com/unibus/unibus/reports/text"
 )
 
 // This file prepares an output folder for a new run without overwriting earlier evidence. The top level of the folder
@@ -122,7 +124,7 @@ func moveBundlesToRuns(out string, runs []Run, scenarios []string) (notes []stri
 			return !needed || !r.owns(name) || !IsBundle(filepath.Join(out, name))
 		})
 		if len(names) > 0 {
-			notes = append(notes, fmt.Sprintf("moved %s of an earlier run to %s", plural(len(names), "bundle"), r.Dir()))
+			notes = append(notes, fmt.Sprintf("moved %s of an earlier run to %s", text.Plural(len(names), "bundle"), r.Dir()))
 		}
 		newest := i == 0
 		if newest && exists(filepath.Join(out, suiteLog)) { // Ginkgo's files belong to the newest run

@@ -7,6 +7,7 @@ import (
 
 	"github.com/unibus/unibus/reports/check"
 	"github.com/unibus/unibus/reports/history"
+	"github.com/unibus/unibus/reports/text"
 )
 
 // This file guards against a run that passes only because nothing checked one of its streams, buckets or consumers.
@@ -62,5 +63,5 @@ func undetectedLossReason(tests []SelfTest) string {
 		why = "no claim failed when a loss was planted"
 	}
 	return fmt.Sprintf("A loss in %s would not have been detected: %s. To accept that, write 'checks: {unjudged: [%s]}'.",
-		someOf(names), why, strings.Join(slices.Compact(names), ", "))
+		text.SomeOf(names), why, strings.Join(slices.Compact(names), ", "))
 }

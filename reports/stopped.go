@@ -8,6 +8,7 @@ import (
 
 	"github.com/unibus/unibus/reports/check"
 	"github.com/unibus/unibus/reports/history"
+	"github.com/unibus/unibus/reports/text"
 )
 
 // How package engine records that a step has failed.
@@ -30,7 +31,7 @@ func stopReason(h *history.History, harnessErrors []string) string {
 		case e.Kind != "note":
 		case e.Name == stoppedNote, e.Name == errorNote && ofStep && !slices.ContainsFunc(harnessErrors, aboutStep):
 			why = strings.ReplaceAll(strings.Replace(why, stoppedPrefix, "", 1), "\n", ": ")
-			return fmt.Sprintf("The run stopped early at the step %q: %s", step, sentence(why))
+			return fmt.Sprintf("The run stopped early at the step %q: %s", step, text.Sentence(why))
 		}
 	}
 	return ""
@@ -73,7 +74,7 @@ func foldedText(ids []string) string {
 	if len(ids) == 0 {
 		return ""
 	}
-	return fmt.Sprintf("The run stopped before %s could be checked: %s.", plural(len(ids), "claim"), someOf(ids))
+	return fmt.Sprintf("The run stopped before %s could be checked: %s.", text.Plural(len(ids), "claim"), text.SomeOf(ids))
 }
 
 // refusedPrefix begins what package faults records for an operator action that the server refused.
@@ -82,14 +83,14 @@ const refusedPrefix = "refused: "
 // blame is the sentence for an error of the run. A refused action is the plan's mistake, not the
 // harness's.
 func (p Proof) blame(err string) string {
-	return cmp.Or(p.refusal(err), "The harness failed: "+sentence(err))
+	return cmp.Or(p.refusal(err), "The harness failed: "+text.Sentence(err))
 }
 
 // refusal is the sentence for an error that is a refused action, or "".
 func (p Proof) refusal(err string) string {
 	for _, f := range p.Faults {
 		if _, why, refused := strings.Cut(f.NotSeen, refusedPrefix); refused && f.Action && strings.Contains(err, why) {
-			return fmt.Sprintf("The step %s was refused: %s", f.Name[strings.Index(f.Name, " ")+1:], sentence(why))
+			return fmt.Sprintf("The step %s was refused: %s", f.Name[strings.Index(f.Name, " ")+1:], text.Sentence(why))
 		}
 	}
 	return ""

@@ -5,7 +5,6 @@ import (
 	"io"
 	"slices"
 	"strings"
-	"unicode"
 
 	"github.com/unibus/unibus/reports/check"
 	"github.com/unibus/unibus/reports/text"
@@ -59,7 +58,7 @@ func (s screen) table(proofs []Proof, d Detail) string {
 	for i, p := range proofs {
 		b.WriteString(heads[i] + strings.Join(s.align("  ", claimRows(p, d)), ""))
 		if p.Evidence.Command != "" && (d == Claims || p.Status != StatusPass) {
-			b.WriteString(text.WrapCommand("  run again: ", OneLine(p.Evidence.Command), s.columns))
+			b.WriteString(text.WrapCommand("  run again: ", text.OneLine(p.Evidence.Command), s.columns))
 		}
 		if d == Claims || i == len(proofs)-1 {
 			b.WriteString("\n")
@@ -78,7 +77,7 @@ func (s screen) align(indent string, rows []row) []string {
 		}
 	}
 	return mapSlice(rows, func(r row) (out string) {
-		verdict, name := fmt.Sprintf("%s%-*s  ", indent, words, r.word), OneLine(r.name)
+		verdict, name := fmt.Sprintf("%s%-*s  ", indent, words, r.word), text.OneLine(r.name)
 		blank := strings.Repeat(" ", len(verdict)+names+2)
 		prefix := blank
 		if pad := names - text.Width(name); pad >= 0 {
@@ -101,7 +100,7 @@ func (r row) filled(room int) []string {
 	}
 	last := &lines[len(lines)-1]
 	for _, extra := range r.extras {
-		longer := joinSome(", ", *last, extra)
+		longer := text.JoinSome(", ", *last, extra)
 		if *last != "" && text.Width(longer) > room {
 			break
 		}
@@ -130,9 +129,9 @@ func Summary(proofs []Proof) string {
 		return "No scenario was run."
 	}
 	if warnings := len(warningsOf(proofs)); warnings > 0 {
-		parts = append(parts, "with "+plural(warnings, "warning"))
+		parts = append(parts, "with "+text.Plural(warnings, "warning"))
 	}
-	return plural(len(proofs), "scenario") + ": " + strings.Join(parts, ", ") + "."
+	return text.Plural(len(proofs), "scenario") + ": " + strings.Join(parts, ", ") + "."
 }
 
 func scenarioRow(p Proof) row {
@@ -141,7 +140,7 @@ func scenarioRow(p Proof) row {
 	r.extras = []string{fmt.Sprintf("%d of %d verified", t.verified, t.claims),
 		fmt.Sprintf("seed %d", p.Evidence.Seed), text.Thousands(p.Ops) + " ops"}
 	if t.expected > 0 {
-		r.extras = slices.Insert(r.extras, 1, plural(t.expected, "expected failure"))
+		r.extras = slices.Insert(r.extras, 1, text.Plural(t.expected, "expected failure"))
 	}
 	if p.Evidence.Repeats != "" {
 		r.extras = slices.Insert(r.extras, 1, "repeated")
@@ -173,7 +172,7 @@ func claimRows(p Proof, d Detail) (rows []row) {
 	}
 	if len(folded) > 0 {
 		rows = append(rows, row{word: StatusInconclusive.Word(), tone: toneOpen,
-			name: "(" + plural(len(folded), "claim") + ")", lines: []string{"not checked: the run stopped early"}})
+			name: "(" + text.Plural(len(folded), "claim") + ")", lines: []string{"not checked: the run stopped early"}})
 	}
 	if t := count(p); t.corrupted > 0 && d == Claims {
 		r := row{word: "PASS", tone: toneGood, name: "(self-test)",
@@ -192,11 +191,11 @@ func claimRow(c ClaimResult) row {
 	r := row{name: c.Claim.ID}
 	r.word, r.tone = verdictWord(c, false)
 	if c.Result.Verdict == check.Inconclusive {
-		r.lines = []string{joinSome(": ", c.Result.Code, text.Ellipsis(c.Result.Reason, maxQuoted))}
+		r.lines = []string{text.JoinSome(": ", c.Result.Code, text.Ellipsis(c.Result.Reason, maxQuoted))}
 		return r
 	}
 	if n := len(c.Result.Warnings); n > 0 {
-		r.lines = []string{plural(n, "warning")}
+		r.lines = []string{text.Plural(n, "warning")}
 	}
 	if c.Claim.Information && c.Satisfied { // its PASS is not counted as verified, because it cannot fail the run
 		r.lines = append(r.lines, "information only")
@@ -208,7 +207,7 @@ func claimRow(c ClaimResult) row {
 	if isMeasured(c) {
 		if len(limits) == 0 && !c.Satisfied { // no figure tells what failed
 			for _, w := range c.Result.Witnesses {
-				r.lines = append(r.lines, text.Ellipsis(OneLine(w.Text), maxQuoted))
+				r.lines = append(r.lines, text.Ellipsis(text.OneLine(w.Text), maxQuoted))
 			}
 		}
 		if len(limits) == 0 || c.Result.Verdict == check.Fail {
@@ -297,18 +296,4 @@ func figureText(f check.Figure) string { return figureName(f) + " " + figureLine
 // figureName is a figure's name for people, without the unit that it may end with.
 func figureName(f check.Figure) string {
 	return strings.NewReplacer("_", " ", "-", " ").Replace(strings.TrimSuffix(f.Name, "_"+f.Unit))
-}
-
-// OneLine makes text of a user, a server or an application safe for one line of a terminal.
-func OneLine(s string) string { return strings.ReplaceAll(Printable(s), "\n", " ") }
-
-// Printable replaces control characters other than line ends, and those that reverse the direction
-// of text: a bundle may come from anyone, and must not send escape sequences to a terminal.
-func Printable(s string) string {
-	return strings.Map(func(r rune) rune {
-		if r != '\n' && (unicode.IsControl(r) || unicode.Is(unicode.Bidi_Control, r)) {
-			return ' '
-		}
-		return r
-	}, s)
 }

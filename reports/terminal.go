@@ -31,7 +31,9 @@ func screenOf(w io.Writer) screen {
 	return screen{columns, terminal && os.Getenv("NO_COLOR") == "" && os.Getenv("TERM") != "dumb"}
 }
 
-func (s screen) wrap(prefix, line string) string { return text.Wrap(prefix, OneLine(line), s.columns) }
+func (s screen) wrap(prefix, line string) string {
+	return text.Wrap(prefix, text.OneLine(line), s.columns)
+}
 
 // colourWord colours the first occurrence of word. lines must already be wrapped, because escape sequences have no
 // width.
@@ -72,7 +74,7 @@ func (s screen) headline(proofs []Proof) string {
 		}
 	}
 	if more := len(bad) - maxProblems; more > 0 {
-		blocks = append(blocks, plural(more, "more scenario")+" did not pass.\n")
+		blocks = append(blocks, text.Plural(more, "more scenario")+" did not pass.\n")
 	}
 	for _, diagnosis := range warningsOf(proofs) {
 		blocks = append(blocks, s.colourWord(diagnosis.formatBlock(warningWord+" ", s.columns), warningWord, toneOpen))

@@ -212,7 +212,7 @@ type comparison struct{ errs []error }
 func (c *comparison) differ(what string, said, now any) {
 	if !sameJSON(said, now) {
 		c.errs = append(c.errs, fmt.Errorf("%w: %s: the proof says %s, the evidence gives %s", ErrDisagree, what,
-			brief(said), brief(now)))
+			text.BriefJSON(said), text.BriefJSON(now)))
 	}
 }
 
@@ -301,15 +301,6 @@ func sameJSON(a, b any) bool {
 	x, errA := json.Marshal(a)
 	y, errB := json.Marshal(b)
 	return errA == nil && errB == nil && bytes.Equal(x, y)
-}
-
-// brief is v on one short line.
-func brief(v any) string {
-	b, err := json.Marshal(v)
-	if err != nil {
-		return err.Error()
-	}
-	return text.Ellipsis(string(b), 120)
 }
 
 // problems lists the parts of a joined error.

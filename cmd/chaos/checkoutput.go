@@ -101,7 +101,7 @@ func nagiosUsageError(stdout io.Writer, args []string, err error) error {
 	if err == nil || reported || !wantsNagios {
 		return err
 	}
-	_, _ = fmt.Fprintln(stdout, checkformat.Unknown, reports.OneLine(err.Error()))
+	_, _ = fmt.Fprintln(stdout, checkformat.Unknown, text.OneLine(err.Error()))
 	return exitWith(checkformat.Unknown)
 }
 
@@ -201,6 +201,6 @@ func showProgress(ctx context.Context, w io.Writer) (_ context.Context, erase fu
 		return ctx, func() {}
 	}
 	// "\r\x1b[K" returns to the start of the line and clears it.
-	show := func(doing string) { _, _ = fmt.Fprint(w, "\r\x1b[K", text.Ellipsis(reports.OneLine(doing), columns-4)) }
+	show := func(doing string) { _, _ = fmt.Fprint(w, "\r\x1b[K", text.Ellipsis(text.OneLine(doing), columns-4)) }
 	return checkup.WithProgress(ctx, show), func() { show("") }
 }

@@ -15,6 +15,7 @@ import (
 
 	"github.com/unibus/unibus/reports"
 	"github.com/unibus/unibus/reports/gate"
+	"github.com/unibus/unibus/reports/text"
 	"github.com/unibus/unibus/scenarios"
 	"github.com/unibus/unibus/scenarios/runner"
 )
@@ -205,10 +206,10 @@ func printDecision(w io.Writer, d gate.Decision, policy gate.Policy) error {
 	b.WriteString(changedCosts(d.Costs))
 	list(gate.Passed)
 	for _, note := range d.Notes {
-		b.WriteString("\nnote: " + reports.OneLine(note))
+		b.WriteString("\nnote: " + text.OneLine(note))
 	}
 	for _, command := range d.Resume {
-		b.WriteString("\nto go on: " + reports.OneLine(command))
+		b.WriteString("\nto go on: " + text.OneLine(command))
 	}
 	if policy.Build == "" && d.Outcome == gate.Passed {
 		b.WriteString("\nnote: this decision applies only to the binary below; use --build to check that it is the " +
@@ -218,7 +219,7 @@ func printDecision(w io.Writer, d gate.Decision, policy gate.Policy) error {
 		d.Outcome, d.Policy, d.Run, english.Plural(len(d.Bundles), "bundle", ""), d.Build.Kind, d.Build.Version,
 		d.Build.Digest)
 	for _, name := range slices.Sorted(maps.Keys(d.NotTested)) {
-		b.WriteString(reports.OneLine(fmt.Sprintf(" - not tested: %s (%s)", name, d.NotTested[name])))
+		b.WriteString(text.OneLine(fmt.Sprintf(" - not tested: %s (%s)", name, d.NotTested[name])))
 	}
 	if _, err := fmt.Fprintln(w, b.String()); err != nil {
 		return fmt.Errorf("print: %w", err)

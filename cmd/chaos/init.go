@@ -14,7 +14,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/unibus/unibus/cmd/internal/discover"
-	"github.com/unibus/unibus/reports"
+	"github.com/unibus/unibus/reports/text"
 	"github.com/unibus/unibus/scenarios/experiment"
 	"github.com/unibus/unibus/scenarios/runner"
 	"github.com/unibus/unibus/sut/cluster"
@@ -104,7 +104,7 @@ func (f *initFlags) writeExperiment(cmd *cobra.Command, path string) error {
 	case !isFile(path):
 		path = "-f " + path
 	}
-	_, err = io.WriteString(cmd.OutOrStdout(), reports.Printable(report.Text("chaos run "+path)))
+	_, err = io.WriteString(cmd.OutOrStdout(), text.Printable(report.Text("chaos run "+path)))
 	return err
 }
 

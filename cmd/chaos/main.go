@@ -17,7 +17,6 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/unibus/unibus/cmd/internal/buildinfo"
-	"github.com/unibus/unibus/reports"
 	"github.com/unibus/unibus/reports/text"
 	"github.com/unibus/unibus/sut/base/spelling"
 )
@@ -58,7 +57,7 @@ func run(ctx context.Context, args []string) int {
 // printErrors wraps lines only on a terminal. Scripts and editors read one error from each line.
 func printErrors(w io.Writer, prefix, lines string) {
 	columns, terminal := text.Columns(w)
-	for line := range strings.SplitSeq(reports.Printable(lines), "\n") {
+	for line := range strings.SplitSeq(text.Printable(lines), "\n") {
 		if terminal {
 			_, _ = io.WriteString(w, text.Wrap(prefix, line, columns))
 		} else {

@@ -15,6 +15,7 @@ import (
 	"github.com/unibus/unibus/reports"
 	"github.com/unibus/unibus/reports/attest"
 	"github.com/unibus/unibus/reports/gate"
+	"github.com/unibus/unibus/reports/text"
 )
 
 func verifyCmd() *cobra.Command {
@@ -67,7 +68,7 @@ func printable(w io.Writer) io.Writer { return printableWriter{w} }
 type printableWriter struct{ w io.Writer }
 
 func (p printableWriter) Write(b []byte) (int, error) {
-	if _, err := io.WriteString(p.w, reports.Printable(string(b))); err != nil {
+	if _, err := io.WriteString(p.w, text.Printable(string(b))); err != nil {
 		return 0, err
 	}
 	return len(b), nil

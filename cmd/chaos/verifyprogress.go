@@ -7,7 +7,6 @@ import (
 	"path/filepath"
 	"strings"
 
-	"github.com/unibus/unibus/reports"
 	"github.com/unibus/unibus/reports/text"
 )
 
@@ -29,7 +28,7 @@ func newVerifyProgress(w io.Writer, total int) *verifyProgress {
 // ignored, since they do not affect the result.
 func (p *verifyProgress) begin(dir string) (done func()) {
 	p.begun++
-	line := fmt.Sprintf("verifying %d of %d: %s", p.begun, p.total, reports.OneLine(filepath.Base(dir)))
+	line := fmt.Sprintf("verifying %d of %d: %s", p.begun, p.total, text.OneLine(filepath.Base(dir)))
 	if !p.erase {
 		if p.total > 1 {
 			_, _ = fmt.Fprintln(p.w, line)

@@ -15,6 +15,7 @@ import (
 
 	"github.com/unibus/unibus/reports"
 	"github.com/unibus/unibus/reports/check"
+	"github.com/unibus/unibus/reports/text"
 	"github.com/unibus/unibus/scenarios"
 	"github.com/unibus/unibus/scenarios/internal/plan"
 	"github.com/unibus/unibus/scenarios/internal/run/planfile"
@@ -367,7 +368,7 @@ func (b *bisector) conclude(ctx context.Context, s span) error {
 	}
 	var untested strings.Builder
 	for _, u := range b.untested {
-		_, _ = fmt.Fprintf(&untested, "could not test %s: %s\n", u.Version, reports.OneLine(u.Why))
+		_, _ = fmt.Fprintf(&untested, "could not test %s: %s\n", u.Version, text.OneLine(u.Why))
 	}
 	_, err := fmt.Fprintf(b.w, "\n%s%s:\n%s%s\n", &untested, s.describe(result.Verdict, "version"), subject,
 		result.Compare)

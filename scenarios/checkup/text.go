@@ -6,7 +6,6 @@ import (
 	"regexp"
 	"strings"
 
-	"github.com/unibus/unibus/reports"
 	"github.com/unibus/unibus/reports/text"
 )
 
@@ -61,7 +60,7 @@ func (p *printer) finding(f Finding) {
 	p.line("  " + p.paint("32", "fix:") + " " + strings.ReplaceAll(wrap(f.Fix, "       "), "`", ""))
 	if f.Proof != "" {
 		const label = "  proof:"
-		p.WriteString(p.paint("32", label) + text.WrapCommand(label+" ", reports.OneLine(f.Proof), width)[len(label):])
+		p.WriteString(p.paint("32", label) + text.WrapCommand(label+" ", text.OneLine(f.Proof), width)[len(label):])
 	}
 }
 
@@ -150,7 +149,7 @@ var word = regexp.MustCompile("(?:`[^`]*`|\\S)+")
 func wrap(s, indent string) string {
 	var b strings.Builder
 	at := len(indent)
-	for i, w := range word.FindAllString(reports.OneLine(s), -1) {
+	for i, w := range word.FindAllString(text.OneLine(s), -1) {
 		switch {
 		case i > 0 && at+1+len(w) > width:
 			b.WriteString("\n" + indent)

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"text/template"
 
-	"github.com/unibus/unibus/reports"
+	"github.com/unibus/unibus/reports/text"
 )
 
 //go:embed defect.md.tmpl
@@ -38,10 +38,10 @@ func (d Defect) Write(w io.Writer) error {
 }
 
 // codeBlock wraps text in a Markdown code block, with a fence long enough that the text cannot close it.
-func codeBlock(text string) string {
+func codeBlock(code string) string {
 	fence := "```"
-	for strings.Contains(text, fence) {
+	for strings.Contains(code, fence) {
 		fence += "`"
 	}
-	return fence + "text\n" + strings.TrimRight(reports.Printable(text), "\n") + "\n" + fence
+	return fence + "text\n" + strings.TrimRight(text.Printable(code), "\n") + "\n" + fence
 }

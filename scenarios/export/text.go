@@ -4,13 +4,13 @@ import (
 	"regexp"
 	"strings"
 
-	"github.com/unibus/unibus/reports"
+	"github.com/unibus/unibus/reports/text"
 )
 
 // oneLine reduces s to one line of printable text that is safe in a Go comment. It also removes byte-order marks,
 // which Go source must not contain.
 func oneLine(s string) string {
-	return strings.Join(strings.Fields(reports.Printable(strings.ReplaceAll(s, "\ufeff", ""))), " ")
+	return strings.Join(strings.Fields(text.Printable(strings.ReplaceAll(s, "\ufeff", ""))), " ")
 }
 
 // markup matches the characters that are Markdown syntax anywhere in a line, or at its start. A leading ':' is

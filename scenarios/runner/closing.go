@@ -31,12 +31,12 @@ func (s *session) printFinalSummary(proofs []reports.Proof) {
 	diagnosis := failures[0]
 	printUpTo := func(length int, label, value string) {
 		if value != "" {
-			printWrapped(s.out, fmt.Sprintf("  %-10s", label), format.Ellipsis(reports.OneLine(value), length))
+			printWrapped(s.out, fmt.Sprintf("  %-10s", label), format.Ellipsis(format.OneLine(value), length))
 		}
 	}
 	printField := func(label, value string) { printUpTo(maxClosingField, label, value) }
 	_, _ = fmt.Fprintln(s.out)
-	printWrapped(s.out, "", reports.OneLine("In short, "+p.Evidence.Name()+" failed "+diagnosis.Claim+":"))
+	printWrapped(s.out, "", format.OneLine("In short, "+p.Evidence.Name()+" failed "+diagnosis.Claim+":"))
 	printField("What", diagnosis.Observed)
 	if len(diagnosis.Evidence) > 0 && !strings.Contains(diagnosis.Observed, diagnosis.Evidence[0].Text) {
 		printField("Where", diagnosis.Evidence[0].Text)
@@ -53,7 +53,7 @@ func (s *session) printFinalSummary(proofs []reports.Proof) {
 	}
 	printUpTo(maxClosingFix, "Fix", diagnosis.Fix)
 	if next := s.nextCommand(p); next != "" {
-		_, _ = fmt.Fprintf(s.out, "  %-10s%s\n", "Next", reports.Printable(next)) // not wrapped, so it can be copied
+		_, _ = fmt.Fprintf(s.out, "  %-10s%s\n", "Next", format.Printable(next)) // not wrapped, so it can be copied
 	}
 	_, _ = fmt.Fprintln(s.out)
 }

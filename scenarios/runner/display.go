@@ -16,6 +16,7 @@ import (
 	"golang.org/x/term"
 
 	"github.com/unibus/unibus/reports"
+	"github.com/unibus/unibus/reports/text"
 	"github.com/unibus/unibus/scenarios/engine"
 	"github.com/unibus/unibus/scenarios/internal/catalogue/label"
 	"github.com/unibus/unibus/scenarios/suite"
@@ -132,7 +133,7 @@ func (d *display) show(p engine.Progress) {
 	}
 	d.print("%-19s %s  %s", p.Scenario, reports.Status(p.Done).Word(), p.Why)
 	if report != "" && d.total > 1 {
-		d.draw("         report: " + reports.OneLine(report) + "\n") // on one line, to be copied
+		d.draw("         report: " + text.OneLine(report) + "\n") // on one line, to be copied
 	}
 	_, founding := d.founding[p.Scenario]
 	delete(d.founding, p.Scenario)
@@ -169,7 +170,7 @@ func (d *display) logWait(p engine.Progress) {
 
 func (d *display) print(format string, a ...any) {
 	d.printed = time.Now()
-	d.draw(wrapText(d.w, since(d.start)+"  ", reports.OneLine(fmt.Sprintf(format, a...))))
+	d.draw(wrapText(d.w, since(d.start)+"  ", text.OneLine(fmt.Sprintf(format, a...))))
 }
 
 // update reports whether the phase, its wait or the faults in force have changed.
@@ -265,7 +266,7 @@ func (r *runningScenario) line() string {
 	if r.Ops > 0 {
 		s += fmt.Sprintf("  %d ops, %d ok", r.Ops, r.OK)
 	}
-	return reports.OneLine(s)
+	return text.OneLine(s)
 }
 
 func truncate(s string, width int) string {

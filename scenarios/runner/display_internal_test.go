@@ -27,7 +27,7 @@ var exampleList = []engine.Scenario{{Name: "node-kill", Seconds: 60}, {Name: "co
 
 // TestDisplayInFile: a log has one line for each finished scenario.
 func TestDisplayInFile(t *testing.T) {
-	var out text
+	var out growingOutput
 	d := newDisplay(&out, false, time.Now().Add(-83*time.Second), exampleList)
 	for _, p := range example {
 		d.show(p)
@@ -41,7 +41,7 @@ func TestDisplayInFile(t *testing.T) {
 }
 
 func TestLogSaysOnceThatTheRunWaits(t *testing.T) {
-	var out text
+	var out growingOutput
 	d := newDisplay(&out, false, time.Now(), exampleList[:1])
 	for range 2 {
 		d.show(engine.Progress{Scenario: "node-kill", Phase: "queued: busy"})
@@ -52,7 +52,7 @@ func TestLogSaysOnceThatTheRunWaits(t *testing.T) {
 }
 
 func TestLogNamesEachLongWaitOnce(t *testing.T) {
-	var out text
+	var out growingOutput
 	d := newDisplay(&out, false, time.Now(), exampleList[:1])
 	for phase, seconds := range map[string]int{"short": 3, "one": 9, "two": 9} {
 		for waited := range seconds {
@@ -68,7 +68,7 @@ func TestLogNamesEachLongWaitOnce(t *testing.T) {
 
 func TestLogIsNeverSilentForLong(t *testing.T) {
 	for phase, want := range map[string]string{"hold": "0 of 2 finished\n", "queued: busy": "queued: busy\n"} {
-		var out text
+		var out growingOutput
 		d := newDisplay(&out, false, time.Now(), exampleList)
 		d.printed = time.Now().Add(-longestSilence)
 		for range 2 {
@@ -83,7 +83,7 @@ func TestLogIsNeverSilentForLong(t *testing.T) {
 // TestDisplayOnTerminal reads the screen at each step: finished scenarios above, running ones
 // below.
 func TestDisplayOnTerminal(t *testing.T) {
-	var out text
+	var out growingOutput
 	d := newDisplay(&out, false, time.Now(), exampleList)
 	d.size = func() (int, int) { return 45, 24 }
 	want := []string{
@@ -148,7 +148,7 @@ func TestTimeLeft(t *testing.T) {
 
 func TestAFailureNamesItsReportAtOnce(t *testing.T) {
 	for _, failFast := range []bool{false, true} {
-		var out text
+		var out growingOutput
 		s, interrupted := sessionOf(t, "node-kill,cold-start"), false
 		s.out, s.opts.FailFast, s.interrupt = &out, failFast, func(error) { interrupted = true }
 		s.display().show(engine.Progress{Scenario: "node-kill", Done: "fail", Why: "A write is lost."})
@@ -162,7 +162,7 @@ func TestAFailureNamesItsReportAtOnce(t *testing.T) {
 // TestListen: several processes write at once, one of them rubbish, and one goes away in the middle
 // of a line.
 func TestListen(t *testing.T) {
-	var out text
+	var out growingOutput
 	d := newDisplay(&out, true, time.Now(), nil)
 	path := filepath.Join(t.TempDir(), "s")
 	stop, err := d.listen(path)

@@ -23,19 +23,19 @@ func write(t *testing.T, text string, path ...string) string {
 	return p
 }
 
-// text is an output that is read while it grows.
-type text struct {
+// growingOutput is an output that is read while it grows.
+type growingOutput struct {
 	mu sync.Mutex
 	b  bytes.Buffer
 }
 
-func (x *text) Write(p []byte) (int, error) {
+func (x *growingOutput) Write(p []byte) (int, error) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	return x.b.Write(p)
 }
 
-func (x *text) String() string {
+func (x *growingOutput) String() string {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	return x.b.String()

@@ -9,7 +9,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/unibus/unibus/reports"
+	"github.com/unibus/unibus/reports/text"
 	"github.com/unibus/unibus/scenarios"
 	"github.com/unibus/unibus/scenarios/engine"
 	"github.com/unibus/unibus/scenarios/internal/plan"
@@ -73,7 +73,7 @@ func (s *session) printPlans() error {
 	}
 	for _, note := range s.experiment.Notes {
 		if !o.JSON {
-			printWrapped(w, "note: ", reports.OneLine(note))
+			printWrapped(w, "note: ", text.OneLine(note))
 		}
 	}
 	var errs []error
@@ -95,7 +95,7 @@ func (s *session) printPlans() error {
 		p.Plan = s.publicPlan(sc, engine.NewPlan(sc, own, o.Seed, o.Full, o.Random))
 		errs = append(errs, p.print(w, o.JSON))
 		if script := p.Plan.Script; script != nil && !o.JSON {
-			_, _ = fmt.Fprintln(w, reports.Printable("the script:\n"+strings.Join(script.Lines(), "\n")))
+			_, _ = fmt.Fprintln(w, text.Printable("the script:\n"+strings.Join(script.Lines(), "\n")))
 		}
 	}
 	if own := s.experiment.plan; own != nil && len(own.Steps) > 0 && !o.JSON {
@@ -120,11 +120,11 @@ func (p planned) print(w io.Writer, asJSON bool) error {
 	if asJSON {
 		return json.NewEncoder(w).Encode(p)
 	}
-	_, err := io.WriteString(w, wrapText(w, "", "\n"+p.Scenario+": "+reports.OneLine(p.Doc)))
+	_, err := io.WriteString(w, wrapText(w, "", "\n"+p.Scenario+": "+text.OneLine(p.Doc)))
 	for i, st := range p.Steps {
-		printWrapped(w, fmt.Sprintf("  %3d ", i+1), reports.OneLine(st))
+		printWrapped(w, fmt.Sprintf("  %3d ", i+1), text.OneLine(st))
 		for _, wait := range p.Waits[i+1] {
-			printWrapped(w, "        ", reports.OneLine(wait))
+			printWrapped(w, "        ", text.OneLine(wait))
 		}
 	}
 	return err

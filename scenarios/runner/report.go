@@ -14,6 +14,7 @@ import (
 	"github.com/dustin/go-humanize/english"
 
 	"github.com/unibus/unibus/reports"
+	"github.com/unibus/unibus/reports/text"
 	"github.com/unibus/unibus/scenarios"
 	"github.com/unibus/unibus/scenarios/engine"
 	"github.com/unibus/unibus/sut/cluster"
@@ -50,7 +51,7 @@ func (s *session) report(ctx context.Context, runErr error, took time.Duration) 
 		_, _ = fmt.Fprintln(s.out)
 		for _, p := range s.stalledProofs() {
 			printWrapped(s.out, "", fmt.Sprintf("%s ran twice. Its first run is inconclusive, and kept in %s: %s",
-				p.Evidence.Scenario, filepath.Join(s.opts.Out, p.Evidence.Scenario+reports.StalledSuffix), reports.OneLine(p.Why)))
+				p.Evidence.Scenario, filepath.Join(s.opts.Out, p.Evidence.Scenario+reports.StalledSuffix), text.OneLine(p.Why)))
 			_, _ = fmt.Fprintln(s.out)
 		}
 		_ = reports.PrintHeadline(s.out, s.withMissing(proofs))
@@ -59,7 +60,7 @@ func (s *session) report(ctx context.Context, runErr error, took time.Duration) 
 			filepath.Join(s.opts.Out, page)))
 		_ = reports.PrintFamilies(s.out, s.withMissing(proofs))
 		if resume != "" {
-			_, _ = fmt.Fprintln(s.out, "to go on:", reports.Printable(resume)) // on one line, to be copied
+			_, _ = fmt.Fprintln(s.out, "to go on:", text.Printable(resume)) // on one line, to be copied
 		}
 	}
 	return proofs, result

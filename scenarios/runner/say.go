@@ -4,7 +4,6 @@ import (
 	"io"
 	"strings"
 
-	"github.com/unibus/unibus/reports"
 	format "github.com/unibus/unibus/reports/text"
 )
 
@@ -16,7 +15,7 @@ func printWrapped(w io.Writer, prefix, lines string) {
 // wrapText returns the text that [printWrapped] prints. Lines after the first are indented by the width of prefix.
 func wrapText(w io.Writer, prefix, lines string) (s string) {
 	columns, _ := format.Columns(w)
-	for line := range strings.SplitSeq(reports.Printable(lines), "\n") {
+	for line := range strings.SplitSeq(format.Printable(lines), "\n") {
 		if format.Width(prefix+line) <= columns { // keep the spacing: the line may be a table row
 			s += strings.TrimRight(prefix+line, " ") + "\n"
 		} else {

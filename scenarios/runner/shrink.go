@@ -14,6 +14,7 @@ import (
 
 	"github.com/unibus/unibus/reports"
 	"github.com/unibus/unibus/reports/check"
+	"github.com/unibus/unibus/reports/text"
 	"github.com/unibus/unibus/scenarios"
 	"github.com/unibus/unibus/scenarios/engine"
 	"github.com/unibus/unibus/scenarios/internal/plan"
@@ -219,7 +220,7 @@ func (o *Options) pinRandomChoices(p plan.Plan) plan.Plan {
 func faultLines(steps []engine.StepSpec) (lines []string) {
 	for _, step := range steps {
 		if planner.IsFault(step) {
-			lines = append(lines, "  "+reports.Printable(step.String()))
+			lines = append(lines, "  "+text.Printable(step.String()))
 		}
 	}
 	return lines
@@ -253,7 +254,7 @@ func (s *shrinker) try(ctx context.Context, what string, run func(*Options) ([]r
 	s.runs++
 	tryOpts := *s.opts
 	tryOpts.Out = filepath.Join(s.opts.Out, fmt.Sprintf("try-%03d", s.runs))
-	_, _ = fmt.Fprintf(s.out, "try %d: %s\n", s.runs, reports.Printable(what))
+	_, _ = fmt.Fprintf(s.out, "try %d: %s\n", s.runs, text.Printable(what))
 	proofs, err := run(&tryOpts)
 	if ctx.Err() != nil {
 		return p, reports.StatusInconclusive.Errorf("interrupted after %s", english.Plural(s.runs, "run", ""))
@@ -263,7 +264,7 @@ func (s *shrinker) try(ctx context.Context, what string, run func(*Options) ([]r
 	}
 	p = proofs[0]
 	s.opts.Backend = p.Evidence.Env.Backend // pin it for later tries and the final command
-	_, _ = fmt.Fprintf(s.out, "       %s %s\n", p.Status, reports.Printable(p.Why))
+	_, _ = fmt.Fprintf(s.out, "       %s %s\n", p.Status, text.Printable(p.Why))
 	return p, nil
 }
 

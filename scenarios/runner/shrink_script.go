@@ -9,6 +9,7 @@ import (
 
 	"github.com/unibus/unibus/reports"
 	"github.com/unibus/unibus/reports/check"
+	"github.com/unibus/unibus/reports/text"
 	"github.com/unibus/unibus/scenarios/internal/plan"
 	"github.com/unibus/unibus/scenarios/internal/plan/planner"
 	"github.com/unibus/unibus/scenarios/internal/plan/script"
@@ -90,7 +91,7 @@ func (s *shrinker) script(ctx context.Context, p plan.Plan, path string) error {
 		entry := r.entries[index]
 		// One line per entry: its position, and a summary of its steps.
 		lines = append(lines,
-			reports.Printable(fmt.Sprintf("  %-9s %s", entry[0].Position(i+1), small.Script.Summarize(entry))))
+			text.Printable(fmt.Sprintf("  %-9s %s", entry[0].Position(i+1), small.Script.Summarize(entry))))
 	}
 	s.claims = r.claims
 	return s.report(len(r.entries), lines, run)
@@ -296,7 +297,7 @@ func (r *scriptReducer) isChosenFailure(result scriptResult, want int) bool {
 		symptom := result.failedWants[i].Symptom
 		if symptom != r.symptom {
 			_, _ = fmt.Fprintf(r.out, "       this is another failure: %s, instead of: %s\n",
-				reports.Printable(symptom), reports.Printable(r.symptom))
+				text.Printable(symptom), text.Printable(r.symptom))
 		}
 		return symptom == r.symptom
 	}

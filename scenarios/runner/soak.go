@@ -16,6 +16,7 @@ import (
 
 	"github.com/unibus/unibus/reports"
 	"github.com/unibus/unibus/reports/stats"
+	"github.com/unibus/unibus/reports/text"
 	"github.com/unibus/unibus/scenarios"
 )
 
@@ -173,5 +174,5 @@ func KeepIndex(dir string) error {
 
 // roundDetails says why a round did not pass and where its evidence is, or what a passing round did not check.
 func roundDetails(r Round) string {
-	return strings.TrimSpace(reports.Printable(strings.Join(strings.Fields(r.Why), " ")) + "  " + r.Bundle)
+	return strings.TrimSpace(text.Printable(strings.Join(strings.Fields(r.Why), " ")) + "  " + r.Bundle)
 }

@@ -10,7 +10,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/unibus/unibus/reports"
+	"github.com/unibus/unibus/reports/text"
 	"github.com/unibus/unibus/scenarios"
 	"github.com/unibus/unibus/scenarios/engine"
 	"github.com/unibus/unibus/scenarios/experiment"
@@ -82,7 +82,7 @@ func (s *session) readUserRegressions(ctx context.Context) error {
 	}
 	s.note("the files in %s get the build and the seed of this run, in place of their own", dir)
 	if len(ignored) > 0 {
-		s.note("not run, because they are no files of JSON or YAML: %s", reports.OneLine(strings.Join(ignored, ", ")))
+		s.note("not run, because they are no files of JSON or YAML: %s", text.OneLine(strings.Join(ignored, ", ")))
 	}
 	return nil
 }

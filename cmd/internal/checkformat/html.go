@@ -29,10 +29,10 @@ var (
 // archive.
 func HTML(w io.Writer, r *checkup.Report, now time.Time) error {
 	page, err := template.New("").Funcs(template.FuncMap{
-		"style": reports.Stylesheet, "line": reports.OneLine, "number": text.Thousands, "parts": coverageRows,
+		"style": reports.Stylesheet, "line": text.OneLine, "number": text.Thousands, "parts": coverageRows,
 		"class":    func(s checkup.Severity) string { return severityClasses[s] },
 		"unfolded": func(lines []string) int { return min(len(lines), visibleLines) }, // number of visible lines
-		"command":  func(s string) string { return text.WrapCommand("", reports.OneLine(s), 100) },
+		"command":  func(s string) string { return text.WrapCommand("", text.OneLine(s), 100) },
 		// Advice has commands in backquotes. The template splits it there, and shows the odd parts as code.
 		"split": strings.Split,
 		"odd":   func(i int) bool { return i%2 == 1 },

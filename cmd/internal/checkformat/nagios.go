@@ -5,7 +5,6 @@ import (
 	"io"
 	"strings"
 
-	"github.com/unibus/unibus/reports"
 	"github.com/unibus/unibus/reports/text"
 	"github.com/unibus/unibus/scenarios/checkup"
 )
@@ -33,7 +32,7 @@ func Nagios(w io.Writer, r *checkup.Report, failOn checkup.Severity) error {
 	if len(r.Missing) > 0 {
 		segments = append(segments, "Unknown:The check is incomplete"+summarize(r.Missing))
 	}
-	message := strings.ReplaceAll(reports.OneLine(strings.Join(segments, " ")), "|", "¦") // "|" starts perfData
+	message := strings.ReplaceAll(text.OneLine(strings.Join(segments, " ")), "|", "¦") // "|" starts perfData
 	if len(message) > maxMessageLen {
 		message = strings.ToValidUTF8(message[:maxMessageLen], "") + "…"
 	}

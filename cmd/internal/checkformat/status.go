@@ -6,7 +6,7 @@ package checkformat
 import (
 	"cmp"
 
-	"github.com/unibus/unibus/reports"
+	"github.com/unibus/unibus/reports/text"
 	"github.com/unibus/unibus/scenarios/checkup"
 )
 
@@ -39,7 +39,7 @@ func StatusOf(r *checkup.Report, failOn checkup.Severity) Status {
 }
 
 // itemName returns the name under which the checked cluster is reported.
-func itemName(r *checkup.Report) string { return reports.OneLine(cmp.Or(r.Cluster, "NATS")) }
+func itemName(r *checkup.Report) string { return text.OneLine(cmp.Or(r.Cluster, "NATS")) }
 
 // coverageRow is the coverage of one kind of object: servers, accounts, streams or consumers.
 type coverageRow struct {
