@@ -3,8 +3,10 @@ package reports_test
 import (
 	"testing"
 
+	"github.com/unibus/unibus/reports"
 	"github.com/unibus/unibus/reports/check"
 	"github.com/unibus/unibus/reports/history"
+	"github.com/unibus/unibus/reports/internal/sample"
 )
 
 func TestProofNamesTheKnownBug(t *testing.T) {
@@ -15,8 +17,9 @@ func TestProofNamesTheKnownBug(t *testing.T) {
 			At: 3 * second, Said: "nak"}},
 		Drains: []history.Drain{{Target: "wq", At: 7 * second, Complete: true, First: 2, Last: 1}},
 	}
-	ev := sampleEvidence("node-kill", positive("jobs", "Jobs stay.", check.WorkQueue{Target: "wq", MaxDeliver: 1}))
+	ev := sample.Evidence("node-kill", sample.Positive("jobs", "Jobs stay.", check.WorkQueue{Target: "wq", MaxDeliver: 1}))
 	ev.Build.Kind, ev.Build.Version = "nats-server", "v2.12.3"
-	p, _ := outputs(t, h, ev)
-	wantInOrder(t, map[string]string{"diagnosis": p.Failures()[0].String()}, "max_deliver (1)", "7845", "v2.12.5")
+	p, _ := sample.Outputs(t, h, ev)
+	sample.WantInOrder(t, map[string]string{"diagnosis": reports.DiagnosisText(p.Failures()[0])}, "max_deliver (1)",
+		"7845", "v2.12.5")
 }

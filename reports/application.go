@@ -18,28 +18,6 @@ import (
 // An instance is one replica of the application, and its traffic is what it was recorded to do, such as publishes and
 // log lines. A witness is one piece of evidence for a failed claim.
 
-const appPrefix = "app-"
-
-// aboutApp reports whether the claim is about the user's application. Reports list such claims first.
-func (c Claim) aboutApp() bool { return strings.HasPrefix(c.ID, appPrefix) }
-
-// furtherTargetedFaults returns a suffix for [Diagnosis.Fault], which describes the fault behind the first witness in
-// d.Evidence. The suffix names the faults that hit the messages of the other witnesses that the report shows. A fault
-// that targets a single message is recognized by its times: it begins and takes effect exactly at the message's
-// timestamp.
-func (d Diagnosis) furtherTargetedFaults(faults []history.FaultRun) (more string) {
-	for _, w := range d.Evidence[:min(len(d.Evidence), shownEvidence)] {
-		targetsWitness := func(f history.FaultRun) bool {
-			beganAt, tookEffectAt := f.Decided, f.InForce
-			return beganAt == w.At && tookEffectAt == w.At
-		}
-		if i := slices.IndexFunc(faults, targetsWitness); i >= 0 && w.At != d.firstWitnessAt() { // skip the first witness
-			more += fmt.Sprintf("; for another message, %s at %s", faults[i].Label(), text.Stamp(w.At))
-		}
-	}
-	return more
-}
-
 // An instance holds the traffic counters of one application instance.
 type instance struct {
 	Name                         string

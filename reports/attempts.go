@@ -18,10 +18,6 @@ import (
 // JournalFile is the append-only file in which an output folder records every attempt at a scenario.
 const JournalFile = journal.File
 
-// WithoutWorkaround is the prefix of [Evidence.Doc] for a scenario that disables one of the daemon's workarounds. Such
-// a scenario is meant to fail, so its failure does not count against the binary.
-const WithoutWorkaround = "without the workaround "
-
 // maxJournalReason is how many characters of a reason the journal keeps. The bundle has the full text.
 const maxJournalReason = 400
 

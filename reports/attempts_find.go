@@ -158,13 +158,13 @@ func (s *attemptSet) add(line journal.Attempt) bool {
 
 // addBundle records the location of a bundle. If no journal lists the bundle, it also adds an attempt.
 func (s *attemptSet) addBundle(b foundBundle) {
-	if m, err := readManifest(b.dir); err == nil {
-		if journaled := s.byDigest[m.evidence().digest()]; journaled != nil { // the usual case; the proof need not be read
+	if m, err := ReadManifest(b.dir); err == nil {
+		if journaled := s.byDigest[m.EvidenceDigest()]; journaled != nil { // the usual case; the proof need not be read
 			journaled.foundIn(b.dir)
 			return
 		}
 	}
-	if !exists(filepath.Join(b.dir, ManifestFile)) && !hasProof(b.dir) { // neither sealed nor given a proof
+	if !IsSealed(b.dir) {
 		s.addUnsealed(b)
 		return
 	}
@@ -226,7 +226,7 @@ func (s *attemptSet) addUnsealed(b foundBundle) {
 // describeBundle returns what can be known of a bundle that has no verdict. Without readable evidence, that is only
 // the name of its folder and the time of the folder's last change.
 func describeBundle(b foundBundle) journal.Attempt {
-	ev, _, err := readEvidence(b.dir)
+	ev, err := ReadEvidence(b.dir)
 	if err != nil {
 		// The folder is named after the scenario, with a suffix if the attempt was resumed or rerun.
 		name, _, _ := strings.Cut(filepath.Base(b.dir), unfinishedInfix)

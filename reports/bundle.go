@@ -1,7 +1,6 @@
 package reports
 
 import (
-	"encoding/json"
 	"errors"
 	"fmt"
 	"os"
@@ -25,8 +24,6 @@ const (
 
 	snapshotDir = "snapshots"
 	logDir      = "logs"
-
-	partialFiles = ".writing-*"
 )
 
 // ErrNotEmpty is wrapped by Create: it never writes over another bundle.
@@ -112,7 +109,7 @@ func (b *Bundle) SaveSnapshot(name string, v any) error {
 	if !snapshotName.MatchString(name) {
 		return fmt.Errorf("save snapshot: %q is not a plain file name", name)
 	}
-	if err := writeJSON(filepath.Join(b.dir, snapshotDir, name+".json"), v); err != nil {
+	if err := WriteJSON(filepath.Join(b.dir, snapshotDir, name+".json"), v); err != nil {
 		return fmt.Errorf("save snapshot %s: %w", name, err)
 	}
 	return nil
@@ -127,7 +124,7 @@ func (b *Bundle) Seal(ev Evidence) (*Sealed, error) {
 	}
 	b.sealed = true
 	s := &Sealed{dir: b.dir, Evidence: ev, History: &history.History{}}
-	s.Evidence.Format, s.Evidence.Rules = EvidenceFormat, rulesRevision
+	s.Evidence.Format, s.Evidence.Rules = EvidenceFormat, RulesRevision
 	err := b.closeRecord()
 	if err == nil {
 		err = s.readBack()
@@ -135,7 +132,7 @@ func (b *Bundle) Seal(ev Evidence) (*Sealed, error) {
 	if err != nil {
 		s.Evidence.Errors = append(s.Evidence.Errors, "The record is damaged: "+err.Error())
 	}
-	if err := writeJSON(filepath.Join(b.dir, EvidenceFile), s.Evidence.file()); err != nil {
+	if err := WriteJSON(filepath.Join(b.dir, EvidenceFile), evidenceFileOf(s.Evidence)); err != nil {
 		return nil, fmt.Errorf("seal bundle: %w", err)
 	}
 	if s.manifest, err = hashTree(b.dir); err == nil {
@@ -171,7 +168,7 @@ func (s *Sealed) readBack() error {
 		return os.Remove(filepath.Join(s.dir, HistoryFile))
 	}
 	s.History = h
-	return writeFile(filepath.Join(s.dir, EventsFile), eventLines(h))
+	return WriteFile(filepath.Join(s.dir, EventsFile), EventLines(h))
 }
 
 // Abort closes the record of a bundle that will not be sealed. The folder stays.
@@ -181,40 +178,4 @@ func (b *Bundle) Abort() error {
 	}
 	b.sealed = true
 	return b.closeRecord()
-}
-
-// writeJSON writes v for people to read.
-func writeJSON(path string, v any) error {
-	buf, err := encodeJSON(v)
-	if err != nil {
-		return err
-	}
-	return writeFile(path, buf)
-}
-
-// encodeJSON is the form in which bundles hold JSON.
-func encodeJSON(v any) ([]byte, error) {
-	b, err := json.MarshalIndent(v, "", "  ")
-	if err != nil {
-		return nil, fmt.Errorf("encode: %w", err)
-	}
-	return append(b, '\n'), nil
-}
-
-// writeFile replaces path in one step: readers see the old file or the new one.
-func writeFile(path string, data []byte) (err error) {
-	f, err := os.CreateTemp(filepath.Dir(path), partialFiles)
-	if err != nil {
-		return err
-	}
-	defer func() {
-		if err != nil {
-			err = errors.Join(err, os.Remove(f.Name()))
-		}
-	}()
-	_, werr := f.Write(data)
-	if err := errors.Join(werr, f.Chmod(0o644), f.Sync(), f.Close()); err != nil {
-		return err
-	}
-	return os.Rename(f.Name(), path)
 }

@@ -24,8 +24,8 @@ import (
 // an application instance. The package also narrows down the faults that may be blamed for the root, which it calls the
 // exposure.
 
-// traceCauses fills in [Proof.Diagnoses] and [Proof.Warned].
-func (p *Proof) traceCauses(h *history.History) {
+// TraceCauses fills in [Proof.Diagnoses] and [Proof.Warned].
+func (p *Proof) TraceCauses(h *history.History) {
 	warnings := p.warningResults()
 	// A negative control is a claim that is meant to fail, so it needs no diagnosis.
 	failures := slices.DeleteFunc(p.Failed(), func(r ClaimResult) bool { return r.Claim.NegativeControl() })
@@ -35,8 +35,8 @@ func (p *Proof) traceCauses(h *history.History) {
 	isWarning := func(index int) bool { return index < len(warnings) }
 	var findings []cause.Finding
 	for i, r := range results {
-		findings = append(findings, cause.Finding{ID: r.Claim.ID, OfApp: r.Claim.aboutApp(), Warning: isWarning(i),
-			Spec: r.Claim.Spec, Result: r.Result, Harm: harmOf(r)})
+		findings = append(findings, cause.Finding{ID: r.Claim.ID, OfApp: r.Claim.AboutApp(), Warning: isWarning(i),
+			Spec: r.Claim.Spec, Result: r.Result, Harm: r.Harm()})
 	}
 	chains, warningExposures := cause.Trace(h, findings)
 

@@ -11,6 +11,7 @@ import (
 	"github.com/unibus/unibus/reports"
 	"github.com/unibus/unibus/reports/check"
 	"github.com/unibus/unibus/reports/history"
+	"github.com/unibus/unibus/reports/internal/sample"
 )
 
 // tillRun is a record in which a till publishes to SALES, and a clerk reads that. The till loses an ack at 10 s.
@@ -90,7 +91,7 @@ func (r *tillRun) measured(id string, at int64, instances ...string) reports.Cla
 
 func madeUp(id string, c check.Checker, code string, evidence ...check.Witness) reports.ClaimResult {
 	shown := min(len(evidence), check.MaxWitnesses)
-	return reports.ClaimResult{Claim: positive(id, "", c), Result: check.Result{Verdict: check.Fail, Code: code,
+	return reports.ClaimResult{Claim: sample.Positive(id, "", c), Result: check.Result{Verdict: check.Fail, Code: code,
 		Witnesses: evidence[:shown], Further: evidence[shown:], Fix: "Mend " + id + "."}}
 }
 
@@ -316,7 +317,7 @@ func TestAWarningLeadsOnlyTheHarmThatItSuggests(t *testing.T) {
 		w := check.Warning{Code: c.warning.Result.Code, Reason: "Beware.", Fix: "Heed it.",
 			Witnesses: c.warning.Result.Witnesses}
 		c.warning.Result, c.warning.Satisfied = check.Result{Verdict: check.Pass, Warnings: []check.Warning{w}}, true
-		stored, err := json.Marshal(reports.Traced(&newTillRun().History, c.failure, c.warning))
+		stored, err := json.Marshal(traced(&newTillRun().History, c.failure, c.warning))
 		var p reports.Proof
 		if err := errors.Join(err, json.Unmarshal(stored, &p)); err != nil {
 			t.Fatal(err)
@@ -341,9 +342,9 @@ func TestCausesAreLinkedBeyondTheWitnesses(t *testing.T) {
 	r.add(89, "", history.Traffic{Kind: history.AppEffect, Subject: "ls", Values: []string{"another"}, Count: 1})
 	r.add(89, "", history.Traffic{Kind: history.AppVerified, Subject: "ls", Outcome: history.OK})
 	judged := func(c check.Application) reports.ClaimResult {
-		return reports.ClaimResult{Claim: positive("app-"+string(c.Aspect), "", c), Result: check.Judge(c, &r.History)}
+		return reports.ClaimResult{Claim: sample.Positive("app-"+string(c.Aspect), "", c), Result: check.Judge(c, &r.History)}
 	}
-	p := reports.Traced(&r.History, judged(check.Application{Aspect: check.AppEffects, Of: "ls", Expect: "once"}),
+	p := traced(&r.History, judged(check.Application{Aspect: check.AppEffects, Of: "ls", Expect: "once"}),
 		judged(check.Application{Aspect: check.AppPublishes}))
 	if d := p.Failures(); len(d) != 2 || d[1].Follows != "app-publishes" || len(d[0].Evidence) != check.MaxWitnesses {
 		t.Errorf("got %s\n%s", d, p.Why)
@@ -356,7 +357,7 @@ func TestTheCauseOfTheGravestHarmLeads(t *testing.T) {
 		failed := c.fails(r)
 		for range 2 { // the order of the claims does not matter
 			slices.Reverse(failed)
-			p := reports.Traced(&r.History, failed...)
+			p := traced(&r.History, failed...)
 			var order []string
 			for _, d := range p.Failures() {
 				id := strings.TrimPrefix(d.Claim, "app-")
@@ -377,13 +378,13 @@ func TestEveryReportLeadsWithTheExit(t *testing.T) {
 	r := newTillRun()
 	r.sell(10, "drop-publish-ack")
 	exits := r.exits(22, "till")
-	_, all := outputs(t, &r.History, sampleEvidence("till", r.staysDown("till").Claim, exits.Claim))
-	wantInOrder(t, all, "app-exits", "app-recovers")
-	wantNowhere(t, all, `(restart|kill)\[n1\] at`)
+	_, all := sample.Outputs(t, &r.History, sample.Evidence("till", r.staysDown("till").Claim, exits.Claim))
+	sample.WantInOrder(t, all, "app-exits", "app-recovers")
+	sample.WantNowhere(t, all, `(restart|kill)\[n1\] at`)
 	delete(all, "matrix")
-	wantInOrder(t, all, "till ended by itself at 22.00 s (exit status 1)", "the ack was lost")
+	sample.WantInOrder(t, all, "till ended by itself at 22.00 s (exit status 1)", "the ack was lost")
 	delete(all, "why")
-	wantInOrder(t, all, "drop-publish-ack[till] at +10.000s", "timeout in <img src=x>", "Led to", "retry it")
+	sample.WantInOrder(t, all, "drop-publish-ack[till] at +10.000s", "timeout in <img src=x>", "Led to", "retry it")
 }
 
 func TestARequestThatWasNeverSentBlamesNoConsumer(t *testing.T) {
@@ -400,4 +401,12 @@ func TestARequestThatWasNeverSentBlamesNoConsumer(t *testing.T) {
 			t.Errorf("after a %s: %s with the fix %q", seen, got.Verdict, got.Fix)
 		}
 	}
+}
+
+// traced returns the proof of a history with results that no checker has made.
+func traced(h *history.History, results ...reports.ClaimResult) reports.Proof {
+	p := reports.Proof{Claims: results, Faults: history.Faults(h)}
+	p.TraceCauses(h)
+	p.Status, p.Why = reports.Conclude(p)
+	return p
 }

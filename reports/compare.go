@@ -1,11 +1,8 @@
 package reports
 
 import (
-	"errors"
 	"fmt"
-	"io/fs"
 	"maps"
-	"path/filepath"
 	"slices"
 
 	"github.com/unibus/unibus/reports/stats"
@@ -14,11 +11,13 @@ import (
 
 // Bounds of a comparison.
 const (
-	noticeable    = 1.05 // a smaller ratio is not called slower, however certain it is
-	acceptable    = 1.25 // a ratio that is certainly below this is not slower
-	harmless      = 0.5  // seconds; neither is a time that is certainly longer by less
-	shortestTimed = 0.1  // seconds; measuring is not more precise
+	noticeable = 1.05 // a smaller ratio is not called slower, however certain it is
+	acceptable = 1.25 // a ratio that is certainly below this is not slower
+	harmless   = 0.5  // seconds; neither is a time that is certainly longer by less
 )
+
+// ShortestTimed is the shortest time, in seconds, that counts as measured. Measurements are not more precise.
+const ShortestTimed = 0.1
 
 // Pace is the verdict on one timing.
 type Pace string
@@ -40,34 +39,8 @@ type Samples map[[2]string][]float64
 func (s Samples) Add(scenario string, timings map[string]float64) {
 	for what, seconds := range timings {
 		key := [2]string{scenario, what}
-		s[key] = append(s[key], max(seconds, shortestTimed))
+		s[key] = append(s[key], max(seconds, ShortestTimed))
 	}
-}
-
-// ReadSamples collects the timings of every run whose index is below dir. Runs that did not pass
-// count too.
-func ReadSamples(dir string) (Samples, error) {
-	found := Samples{}
-	err := filepath.WalkDir(dir, func(path string, e fs.DirEntry, err error) error {
-		if err != nil || e.Name() != IndexJSON {
-			return err
-		}
-		x, err := readIndexFile(filepath.Dir(path))
-		if err != nil {
-			return err
-		}
-		for _, b := range x.Bundles {
-			found.Add(b.Name, b.Timings)
-		}
-		return nil
-	})
-	if err == nil && len(found) == 0 {
-		err = errors.New("it holds no run with timings")
-	}
-	if err != nil {
-		return nil, fmt.Errorf("read the runs in %s: %w", dir, err)
-	}
-	return found, nil
 }
 
 // Comparison is one timing of two sets of runs.

@@ -1,17 +1,11 @@
 package reports_test
 
 import (
-	"encoding/json"
 	"maps"
-	"os"
-	"path/filepath"
-	"slices"
 	"strconv"
 	"testing"
 
 	"github.com/unibus/unibus/reports"
-	"github.com/unibus/unibus/reports/check"
-	"github.com/unibus/unibus/reports/history"
 )
 
 // series makes the timings of one scenario: n runs that take about the given seconds.
@@ -73,54 +67,5 @@ func TestCompareManyScenarios(t *testing.T) {
 	}
 	if got := reports.Worst(reports.Compare(before, before)); got != reports.NotSlower {
 		t.Errorf("against itself: %s", got)
-	}
-}
-
-// TestTimings: a simulated cluster that ran already has no first start.
-func TestTimings(t *testing.T) {
-	nodes := []string{"n1", "n2", "n3"}
-	converged := func(name string, seconds, bootstrap float64) history.Event {
-		return history.ConvergedEvent(name, history.Convergence{OK: true, Seconds: seconds, Bootstrap: bootstrap,
-			Ready: nodes, Buckets: 6, Replicas: 3, Current: true, Identical: true})
-	}
-	for name, c := range map[string]struct {
-		first history.Event
-		want  map[string]float64
-	}{
-		"started": {converged("first start", 1.2, 0.3), map[string]float64{"first start": 1.2, "bootstrap": 0.3,
-			"median recovery": 2}},
-		"ran already": {converged("first start", 0.003, 0.002), map[string]float64{"median recovery": 2}},
-	} {
-		h := &history.History{Events: []history.Event{c.first, converged("after the kill", 2, 0.1)}}
-		p := reports.Proof{Claims: []reports.ClaimResult{{Claim: reports.Claim{Spec: check.Of(check.Converged{})},
-			Result: check.Judge(check.Converged{}, h)}}}
-		if got := p.Timings(); !maps.Equal(got, c.want) {
-			t.Errorf("%s: %v, want %v", name, got, c.want)
-		}
-	}
-}
-
-func TestReadSamples(t *testing.T) {
-	dir := t.TempDir()
-	for i, seconds := range []float64{4, 0.01} {
-		sub := filepath.Join(dir, "round-"+strconv.Itoa(i))
-		b, err := json.Marshal(reports.Index{Format: reports.IndexFormat, Bundles: []reports.IndexEntry{
-			{Name: "node-kill", Timings: map[string]float64{"longest write gap": seconds}}}})
-		if err != nil {
-			t.Fatal(err)
-		}
-		if err := os.Mkdir(sub, 0o750); err != nil {
-			t.Fatal(err)
-		}
-		if err := os.WriteFile(filepath.Join(sub, reports.IndexJSON), b, 0o600); err != nil {
-			t.Fatal(err)
-		}
-	}
-	found, err := reports.ReadSamples(dir)
-	if got := found[[2]string{"node-kill", "longest write gap"}]; err != nil || !slices.Equal(got, []float64{4, 0.1}) {
-		t.Errorf("%v, %v", found, err)
-	}
-	if _, err := reports.ReadSamples(t.TempDir()); err == nil {
-		t.Error("an empty folder was read")
 	}
 }

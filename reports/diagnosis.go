@@ -48,10 +48,15 @@ type Diagnosis struct {
 const inFlightWindow = 100 * time.Millisecond
 
 // Failures returns a diagnosis for each failed claim, in the order of [Proof.Failed].
-func (p Proof) Failures() []Diagnosis { return mapSlice(p.Failed(), p.diagnose) }
+func (p Proof) Failures() (all []Diagnosis) {
+	for _, r := range p.Failed() {
+		all = append(all, p.Diagnose(r))
+	}
+	return all
+}
 
-// diagnose returns the proof's stored diagnosis of r. If there is none, it derives one from the result alone.
-func (p Proof) diagnose(r ClaimResult) Diagnosis {
+// Diagnose returns the proof's stored diagnosis of r. If there is none, it derives one from the result alone.
+func (p Proof) Diagnose(r ClaimResult) Diagnosis {
 	if i := p.diagnosisIndex(r); i < len(p.Diagnoses) {
 		return p.Diagnoses[i]
 	}
@@ -73,7 +78,7 @@ func (p Proof) faultOf(r ClaimResult, exposure cause.Exposure) string {
 		return suspects
 	}
 	ahead := lookAhead(r)
-	if exposure.At == 0 || r.Claim.aboutApp() && recoveredFromAllFaults(exposure, ahead) {
+	if exposure.At == 0 || r.Claim.AboutApp() && recoveredFromAllFaults(exposure, ahead) {
 		return noFaultTied
 	}
 	return p.nameFaults(newDiagnosis(r), exposure, ahead)
@@ -83,11 +88,11 @@ func (p Proof) faultOf(r ClaimResult, exposure cause.Exposure) string {
 // ack, and the witness of a gap is the last success, so in both cases the fault comes after the witness.
 func lookAhead(r ClaimResult) time.Duration {
 	switch {
-	case harmOf(r) == check.HarmLost && !r.Claim.aboutApp():
+	case r.Harm() == check.HarmLost && !r.Claim.AboutApp():
 		return time.Hour // any later fault can have destroyed the message
 	case r.Result.Code == check.CodeGapTooLong || r.Result.Code == check.CodeStranded:
 		return 2 * time.Second
-	case isMeasured(r) && !r.Claim.aboutApp(): // the witness is a step's measurement, which no later fault can affect
+	case r.IsMeasured() && !r.Claim.AboutApp(): // the witness is a step's measurement, which no later fault can affect
 		return 0
 	}
 	return inFlightWindow
@@ -136,14 +141,14 @@ func (p Proof) Warnings() (all []Diagnosis) {
 func (p Proof) warningResults() (all []ClaimResult) {
 	for _, r := range p.Claims {
 		for _, w := range r.Result.Warnings {
-			all = append(all, r.Claim.failedWith(w))
+			all = append(all, r.Claim.FailedWith(w))
 		}
 	}
 	return all
 }
 
-// failedWith returns the result that c would have if w were a failure.
-func (c Claim) failedWith(w check.Warning) ClaimResult {
+// FailedWith returns the result that c would have if w were a failure.
+func (c Claim) FailedWith(w check.Warning) ClaimResult {
 	return ClaimResult{Claim: c, Result: check.Result{Verdict: check.Fail, Code: w.Code, Reason: w.Reason, Fix: w.Fix,
 		Witnesses: w.Witnesses, Further: w.Further}}
 }
@@ -160,7 +165,7 @@ func (p Proof) diagnoseWarning(r ClaimResult, exposure cause.Exposure) Diagnosis
 
 // exposureToAllFaults returns an exposure that rules out no fault. It is used when the history is not available.
 func (p Proof) exposureToAllFaults(r ClaimResult) cause.Exposure {
-	return cause.Exposure{Faults: p.Faults, At: newDiagnosis(r).firstWitnessAt()}
+	return cause.Exposure{Faults: p.Faults, At: r.FirstWitnessAt()}
 }
 
 // nameFaults returns [Diagnosis.Fault] based on the exposure's faults that are close to its time.
@@ -175,8 +180,11 @@ func (p Proof) nameFaults(d Diagnosis, exposure cause.Exposure, ahead time.Durat
 	return near + faultsOnOtherWitnesses
 }
 
-// firstWitnessAt returns the time of the first witness that has a time, or 0.
-func (d Diagnosis) firstWitnessAt() int64 {
+// FirstWitnessAt returns the time of the result's first witness that has a time, or 0.
+func (r ClaimResult) FirstWitnessAt() int64 { return newDiagnosis(r).FirstWitnessAt() }
+
+// FirstWitnessAt returns the time of the first witness that has a time, or 0.
+func (d Diagnosis) FirstWitnessAt() int64 {
 	for _, w := range d.Evidence {
 		if w.At > 0 {
 			return w.At
@@ -230,46 +238,32 @@ func faultsNear(faults []history.FaultRun, at int64, ahead time.Duration) string
 	return strings.Join(near, "; ")
 }
 
-// shownEvidence is how many witnesses the short form of a diagnosis shows.
-const shownEvidence = 2
+// ShownEvidence is how many witnesses the short form of a diagnosis shows.
+const ShownEvidence = 2
 
-// field is one labelled part of a diagnosis.
-type field struct{ label, text string }
-
-// fields returns the non-empty parts of d, with at most maxWitnesses witnesses. It omits a witness whose text is
-// already in d.Observed.
-func (d Diagnosis) fields(maxWitnesses int) []field {
-	all := []field{{"Expected", d.Expected}, {"Fault", d.Fault}, {"Caused by", d.Follows}, {"Observed", d.Observed}}
-	for _, w := range d.Evidence[:min(maxWitnesses, len(d.Evidence))] {
-		if strings.Contains(d.Observed, w.Text) {
-			continue
-		}
-		if w.At > 0 {
-			w.Text = text.Stamp(w.At) + " " + w.Text
-		}
-		all = append(all, field{"Evidence", w.Text})
-	}
-	all = slices.Compact(all) // drops a witness that repeats the previous one
-	for _, line := range d.Output {
-		all = append(all, field{"Output", line})
-	}
-	all = append(all, field{"Led to", text.SomeOf(d.Consequences)}, field{"Fix", d.Fix})
-	return slices.DeleteFunc(all, func(f field) bool { return f.text == "" })
+// appAdvice holds fixed advice for some application claims, by claim ID.
+var appAdvice = map[string]string{
+	"app-connects": "Connect to the servers in NATS_URL. If the application starts slowly, raise checks.app_start.",
+	"app-exits":    "If a restart is intended, raise checks.app_failures.",
+	"app-readable": `Print each claim as one line of JSON: {"claim": "...", "ok": true}.`,
 }
 
-func (d Diagnosis) title() string { return d.Claim + " (" + d.Code + ")" }
-
-// String formats the diagnosis for the terminal.
-func (d Diagnosis) String() string { return strings.TrimSpace(d.formatBlock("", text.DefaultColumns)) }
-
-// maxField is how many characters of a field the terminal shows.
-const maxField = 800
-
-// formatBlock formats d as wrapped lines, with prefix before the title.
-func (d Diagnosis) formatBlock(prefix string, columns int) string {
-	s := text.Wrap(prefix, text.OneLine(d.title()), columns)
-	for _, f := range d.fields(shownEvidence) {
-		s += text.Wrap(fmt.Sprintf("  %-10s", f.label), text.Ellipsis(text.OneLine(f.text), maxField), columns)
+// furtherTargetedFaults returns a suffix for [Diagnosis.Fault], which describes the fault behind the first witness in
+// d.Evidence. The suffix names the faults that hit the messages of the other witnesses that the report shows. A fault
+// that targets a single message is recognized by its times: it begins and takes effect exactly at the message's
+// timestamp.
+func (d Diagnosis) furtherTargetedFaults(faults []history.FaultRun) (more string) {
+	for _, w := range d.Evidence[:min(len(d.Evidence), ShownEvidence)] {
+		targetsWitness := func(f history.FaultRun) bool {
+			beganAt, tookEffectAt := f.Decided, f.InForce
+			return beganAt == w.At && tookEffectAt == w.At
+		}
+		if i := slices.IndexFunc(faults, targetsWitness); i >= 0 && w.At != d.FirstWitnessAt() { // skip the first witness
+			more += fmt.Sprintf("; for another message, %s at %s", faults[i].Label(), text.Stamp(w.At))
+		}
 	}
-	return s
+	return more
 }
+
+// AboutApp reports whether the diagnosed claim is about the user's application.
+func (d Diagnosis) AboutApp() bool { return Claim{ID: d.Claim}.AboutApp() }

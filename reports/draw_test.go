@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/unibus/unibus/reports"
+	"github.com/unibus/unibus/reports/internal/sample"
 )
 
 // TestDrawSample keeps what it draws where SAMPLE_REPORT names a folder, for people who work on the
@@ -14,8 +15,8 @@ func TestDrawSample(t *testing.T) {
 	if dir == "" {
 		dir = t.TempDir() + "/sample"
 	}
-	sealIn(t, dir, sampleHistory(7), sampleEvidence("node-kill", goodClaims()...))
-	p := finish(t, dir)
+	sample.SealIn(t, dir, sample.History(7), sample.Evidence("node-kill", sample.GoodClaims()...))
+	p := sample.Finish(t, dir)
 	if p.Status != reports.StatusPass && os.Getenv("SAMPLE_REPORT") == "" {
 		t.Errorf("status %s: %s", p.Status, p.Why)
 	}

@@ -24,8 +24,8 @@ type eventLine struct {
 	Data   map[string]any `json:"data,omitempty"`
 }
 
-// eventLines is events.jsonl: the record's timeline for people.
-func eventLines(h *history.History) []byte {
+// EventLines is events.jsonl: the record's timeline for people.
+func EventLines(h *history.History) []byte {
 	var buf bytes.Buffer
 	enc := json.NewEncoder(&buf)
 	enc.SetEscapeHTML(false)

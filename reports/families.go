@@ -67,7 +67,7 @@ func familyLines(proofs []Proof) (lines []familyLine) {
 // line summarizes the family's proofs. If they may be incomplete, it shows a pass as inconclusive.
 func (core coreFamily) line(members family, incomplete bool) familyLine {
 	line := familyLine{Title: core.title}
-	worst := slices.MinFunc(members, worseProof)
+	worst := slices.MinFunc(members, WorseProof)
 	status := worst.Status
 	if status == StatusPass {
 		line.sentences = slices.DeleteFunc(core.describe(members), func(s string) bool { return s == "" })
@@ -76,7 +76,7 @@ func (core coreFamily) line(members family, incomplete bool) familyLine {
 		writeTimes := members.values(check.Pass, check.Availability{}, core.writeTimeFigure)
 		line.timedTargets = largest(writeTimes...).scope
 	} else {
-		line.sentences = []string{text.JoinSome(": ", worst.Evidence.Name(), worst.briefReason())}
+		line.sentences = []string{text.JoinSome(": ", worst.Evidence.Name(), briefReason(worst))}
 	}
 	if status == StatusPass && incomplete {
 		status = StatusInconclusive
@@ -130,7 +130,7 @@ func PrintFamilies(w io.Writer, proofs []Proof) error {
 }
 
 // briefReason says in a few words why a proof did not pass.
-func (p Proof) briefReason() string {
+func briefReason(p Proof) string {
 	const maxLength = 80
 	if p.Stalled() {
 		return "the machine stalled"
@@ -140,7 +140,7 @@ func (p Proof) briefReason() string {
 			return figureText(broken[0].Figure) + " (" + broken[0].Limit() + ")"
 		}
 	}
-	return text.Ellipsis(p.reason(), maxLength)
+	return text.Ellipsis(p.Reason(), maxLength)
 }
 
 // A family holds the proofs of one family of scenarios.
@@ -241,7 +241,7 @@ func (f family) withoutQuorum() []string {
 // singleReplica contrasts the R1 scenario, in which writes are expected to fail, with the replicated scenarios. The
 // replicated scenarios are recognized by having no negative control.
 func (f family) singleReplica() []string {
-	replicated := slices.DeleteFunc(slices.Clone(f), func(p Proof) bool { return count(p).controls > 0 })
+	replicated := slices.DeleteFunc(slices.Clone(f), func(p Proof) bool { return p.Tally().Controls > 0 })
 	return []string{
 		sumText("With the only replica down, all %s writes failed.", f.values(check.Fail, check.Availability{}, "attempts")),
 		replicated.lost("With three replicas, no write was lost"),

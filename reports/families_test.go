@@ -7,6 +7,7 @@ import (
 	"github.com/unibus/unibus/reports"
 	"github.com/unibus/unibus/reports/check"
 	"github.com/unibus/unibus/reports/history"
+	"github.com/unibus/unibus/reports/internal/sample"
 )
 
 func TestFamiliesShowTheFigureThatCounts(t *testing.T) {
@@ -15,8 +16,8 @@ func TestFamiliesShowTheFigureThatCounts(t *testing.T) {
 		Events: []history.Event{{At: 19 * second, Kind: "mark", Name: "end"}},
 	}
 	proof := func(family string, c check.Checker) reports.Proof {
-		return reports.JudgeEvidence(sampleEvidence(family, positive("claim", "It holds.", c),
-			negative("control", "It fails.", check.CodeAckedNoQuorum, check.NoAck{})), h)
+		return sample.Proof(t, sample.Evidence(family, sample.Positive("claim", "It holds.", c),
+			sample.Negative("control", "It fails.", check.CodeAckedNoQuorum, check.NoAck{})), h)
 	}
 	proofs := []reports.Proof{
 		proof("dataplane-failover", check.Answers{}), proof("dataplane-failover", check.ClientGaps{MaxGapSeconds: 30}),
@@ -53,9 +54,9 @@ func TestHeadlinesSayWhoseTimeTheyGive(t *testing.T) {
 		{ID: 1, Client: "pub-0", Target: "ORDERS", Kind: history.Publish, Complete: 2 * second, Outcome: history.OK},
 		{ID: 2, Client: "ledger-0", Target: "LEDGER", Kind: history.Publish, Complete: 3 * second, Outcome: history.OK},
 	}}
-	p := reports.JudgeEvidence(sampleEvidence("node-kill",
-		positive("writes", "It holds.", check.Availability{Targets: []string{"ORDERS"}}),
-		positive("clients", "It holds.", check.ClientGaps{Clients: []string{"pub"}})), h)
+	p := sample.Proof(t, sample.Evidence("node-kill",
+		sample.Positive("writes", "It holds.", check.Availability{Targets: []string{"ORDERS"}}),
+		sample.Positive("clients", "It holds.", check.ClientGaps{Clients: []string{"pub"}})), h)
 	if got := reports.HeadlineTimes(p); got != "longest write gap 2 s (ORDERS), longest client wait 2 s (publishers)" {
 		t.Errorf("the report says %q", got)
 	}
@@ -71,7 +72,7 @@ func TestSummaryRoundsTimesUp(t *testing.T) {
 		h := &history.History{Ops: []history.Op{
 			{ID: 1, Client: "pub-0", Kind: history.Publish, Complete: ms * second / 1000, Outcome: history.OK},
 		}}
-		p := reports.JudgeEvidence(sampleEvidence("node-kill", positive("writes", "It holds.", check.Availability{})), h)
+		p := sample.Proof(t, sample.Evidence("node-kill", sample.Positive("writes", "It holds.", check.Availability{})), h)
 		var b strings.Builder
 		must(t, reports.PrintFamilies(&b, []reports.Proof{p}))
 		if !strings.Contains(b.String(), "at most "+want+" s.") {

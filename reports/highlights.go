@@ -11,11 +11,11 @@ import (
 )
 
 // lead is the reason of the status, for reports in which the diagnoses follow.
-func (p Proof) lead() string {
-	if failed := p.Failed(); p.Status == StatusFail && len(failed) > 0 && !p.endedEarly() {
-		return claimIDs(failed) + " failed."
+func lead(p Proof) string {
+	if failed := p.Failed(); p.Status == StatusFail && len(failed) > 0 && !p.EndedEarly() {
+		return ClaimIDs(failed) + " failed."
 	}
-	return p.reason()
+	return p.Reason()
 }
 
 const warningWord = "WARNING"
@@ -32,11 +32,6 @@ func warningsOf(proofs []Proof) (all []Diagnosis) {
 	}
 	return all
 }
-
-// doubtful reports whether the scenario ran and did not pass.
-func (p Proof) doubtful() bool { return p.Status != StatusPass && p.Status != StatusNotRun }
-
-const notExaminedLabel = "Not examined: "
 
 // notExamined lists what the verdicts of a run do not cover, with the scenarios that did not run.
 // Of several scenarios it names those that each sentence is about.
@@ -91,14 +86,14 @@ func highlightsOfAll(proofs []Proof) (all highlights) {
 		if p.Evidence.Variant == "" { // a negative control's figures say nothing about the build
 			all.add(highlightsOf(p))
 		}
-		all.Doubt = all.Doubt || p.doubtful()
+		all.Doubt = all.Doubt || p.Doubtful()
 	}
 	return all
 }
 
 // highlightsOf reads them from the results of the claims that have a verdict.
 func highlightsOf(p Proof) highlights {
-	h := highlights{GapIn: p.Evidence.Name(), Doubt: p.doubtful(), Excused: excusedIn(p)}
+	h := highlights{GapIn: p.Evidence.Name(), Doubt: p.Doubtful(), Excused: excusedIn(p)}
 	for _, f := range p.Faults {
 		switch {
 		case f.Noop || f.InForce == 0:
@@ -113,7 +108,7 @@ func highlightsOf(p Proof) highlights {
 		if r.Claim.NegativeControl() || r.Result.Verdict == check.Inconclusive {
 			continue
 		}
-		h.App = h.App || r.Claim.aboutApp()
+		h.App = h.App || r.Claim.AboutApp()
 		own := r.Claim.Spec.Headline(r.Result)
 		if own.Publishes > 0 {
 			h.Publishes, h.Failed, h.Errors = own.Publishes, own.Failed, own.Errors

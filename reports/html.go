@@ -3,13 +3,12 @@ package reports
 import (
 	"bytes"
 	"crypto/sha256"
-	_ "embed"
+	"embed"
 	"encoding/base64"
 	"encoding/json"
 	"fmt"
 	"go/version"
 	"html/template"
-	"maps"
 	"math"
 	"runtime"
 	"slices"
@@ -23,9 +22,9 @@ import (
 	"github.com/unibus/unibus/reports/text"
 )
 
-// rendererTag stands in every report, so that Verify compares only reports that this build drew. Go
+// RendererTag stands in every report, so that verification compares only reports that this build drew. Go
 // releases compress the data of a page differently.
-func rendererTag() string { return "chaos " + version.Lang(runtime.Version()) + " " + checkerDigest() }
+func RendererTag() string { return "chaos " + version.Lang(runtime.Version()) + " " + CheckerDigest() }
 
 // page is common to both templates.
 type page struct {
@@ -36,6 +35,9 @@ type page struct {
 	Policy string // Content-Security-Policy: no request to anywhere, no script but this one
 }
 
+//go:embed assets
+var assets embed.FS
+
 //go:embed assets/style.css
 var stylesheet string
 
@@ -43,13 +45,13 @@ var stylesheet string
 func Stylesheet() template.CSS { return template.CSS(stylesheet) } // #nosec: an embedded file
 
 func newPage(title, script string) (page, error) {
-	js, err := sources.ReadFile("assets/" + script)
+	js, err := assets.ReadFile("assets/" + script)
 	if err != nil {
 		return page{}, err
 	}
 	sum := sha256.Sum256(js)
 	return page{
-		Tag: rendererTag(), Title: title,
+		Tag: RendererTag(), Title: title,
 		Style:  Stylesheet(),
 		Script: template.JS(js), // #nosec: an embedded file
 		Policy: "default-src 'none'; style-src 'unsafe-inline'; script-src 'sha256-" +
@@ -62,10 +64,10 @@ func parse(name string) (*template.Template, error) {
 		"stamp": text.Stamp, "ms": millisOf, "thousands": text.Thousands, "millis": text.Duration, "figure": figureLine,
 		"name": figureName, "plural": text.Plural, "short": text.Ellipsis, "unfolded": unfolded,
 		"undated": text.Undated,
-		"number":  text.Number, "word": Status.Word,
+		"number":  text.Number, "word": Status.Word, "class": statusClass,
 		"time": func(t time.Time) string { return t.UTC().Format("2006-01-02 15:04:05 UTC") },
 		"secs": runTime,
-	}).ParseFS(sources, "assets/"+name, "assets/parts.tmpl")
+	}).ParseFS(assets, "assets/"+name, "assets/parts.tmpl")
 }
 
 // runTime formats the duration of a run, such as "42.5 s", "19 min 20 s" or "2 h 5 min".
@@ -119,11 +121,11 @@ type diagnosisView struct {
 }
 
 func viewFailure(d Diagnosis) diagnosisView {
-	return diagnosisView{Diagnosis: d, Word: StatusFail.Word(), Class: toneBad, At: d.firstWitnessAt()}
+	return diagnosisView{Diagnosis: d, Word: StatusFail.Word(), Class: toneBad, At: d.FirstWitnessAt()}
 }
 
 func viewWarning(d Diagnosis) diagnosisView {
-	return diagnosisView{Diagnosis: d, Word: warningWord, Class: toneOpen, At: d.firstWitnessAt()}
+	return diagnosisView{Diagnosis: d, Word: warningWord, Class: toneOpen, At: d.FirstWitnessAt()}
 }
 
 // faultView is a fault with its durations.
@@ -165,22 +167,28 @@ type reportPage struct {
 	Logs               []string // files
 }
 
-// reportHTML draws the proof as one file that needs nothing else.
-func reportHTML(p Proof, s *Sealed) ([]byte, error) {
-	name, h := p.Evidence.Name(), s.History
+// Logs names the log files of a bundle.
+type Logs struct {
+	Bundle string   // the bundle's folder
+	Files  []string // sorted paths below it, such as "logs/n1/daemon.log"
+}
+
+// ReportHTML draws the proof as one file that needs nothing else.
+func ReportHTML(p Proof, h *history.History, logs Logs) ([]byte, error) {
+	name := p.Evidence.Name()
 	base, err := newPage(string(p.Status)+": "+name, "report.js")
 	if err != nil {
 		return nil, fmt.Errorf("draw report: %w", err)
 	}
 	r := reportPage{page: base, Proof: p, Heading: name, Word: p.Status.Word(), Class: statusClass(p.Status)}
-	r.Broken = p.harnessErrors()
+	r.Broken = p.HarnessErrors()
 	r.claims()
 	r.diagnoses(h)
 	r.Instances, r.Costs = instancesOf(h), costTables(p.Claims)
-	t := count(p)
-	r.Reason, r.Tally = p.lead(), "none checked"
-	if t.corrupted > 0 {
-		r.Tally = fmt.Sprintf("%d of %d detected", t.detected, t.corrupted)
+	t := p.Tally()
+	r.Reason, r.Tally = lead(p), "none checked"
+	if t.Corrupted > 0 {
+		r.Tally = fmt.Sprintf("%d of %d detected", t.Detected, t.Corrupted)
 	}
 	for _, x := range p.SelfTests {
 		if x.Skipped {
@@ -204,12 +212,8 @@ func reportHTML(p Proof, s *Sealed) ([]byte, error) {
 	r.Timing = p.Evidence.Env.Clusters <= 1
 	r.Stalls = stallsText(h)
 	r.Highlights = highlightsOf(p)
-	for _, name := range slices.Sorted(maps.Keys(s.manifest)) {
-		if strings.HasPrefix(name, logDir+"/") {
-			r.Logs = append(r.Logs, name)
-		}
-	}
-	if r.Record, err = encodeMoments(s, append(p.Failures(), p.Warnings()...)); err != nil {
+	r.Logs = logs.Files
+	if r.Record, err = encodeMoments(p, h, logs); err != nil {
 		return nil, fmt.Errorf("draw report: %w", err)
 	}
 	r.draw(h)
@@ -219,14 +223,14 @@ func reportHTML(p Proof, s *Sealed) ([]byte, error) {
 func (r *reportPage) diagnoses(h *history.History) {
 	r.Failures, r.Warnings = mapSlice(r.Proof.Failures(), viewFailure), mapSlice(r.Proof.Warnings(), viewWarning)
 	for i, d := range r.Failures[:min(len(r.Failures), maxProblems)] {
-		if strings.HasPrefix(d.Claim, appPrefix) && len(d.Output) == 0 {
+		if d.AboutApp() && len(d.Output) == 0 {
 			r.Failures[i].Log = logAround(h, d.At)
 		}
 	}
 }
 
 func (r *reportPage) claims() {
-	for _, j := range r.gravestFirst() {
+	for _, j := range r.GravestFirst() {
 		v := claimView{ClaimResult: j, Params: compactParams(j.Claim), Thresholds: thresholds(j)}
 		v.figures()
 		v.Word, v.Class = verdictWord(j, r.Status == StatusNotRun)
@@ -237,11 +241,11 @@ func (r *reportPage) claims() {
 			}
 		}
 		switch {
-		case r.cutOff(j):
+		case r.CutOff(j):
 			r.Folded = append(r.Folded, v)
 		case j.Claim.NegativeControl():
 			r.Negative = append(r.Negative, v)
-		case j.Claim.aboutApp():
+		case j.Claim.AboutApp():
 			r.App = append(r.App, v)
 		case j.Satisfied:
 			r.Passed = append(r.Passed, v)
@@ -295,9 +299,6 @@ func viewFault(f history.FaultRun) faultView {
 
 func figureLine(f check.Figure) string { return strings.TrimSpace(text.Number(f.Value) + " " + f.Unit) }
 
-// Word is the status as reports show it.
-func (s Status) Word() string { return strings.ToUpper(strings.ReplaceAll(string(s), "-", " ")) }
-
 func statusClass(s Status) string {
 	switch s {
 	case StatusPass:
@@ -308,97 +309,6 @@ func statusClass(s Status) string {
 		return toneMuted
 	}
 	return toneOpen
-}
-
-type indexRow struct {
-	IndexEntry
-	Word, Class string
-	Doc, Reason string
-	Claims      []claimView // the gravest first
-	Folded      []claimView
-	Warnings    []Diagnosis
-	Highlights  highlights
-}
-
-type indexPage struct {
-	page
-	Index
-	Families    []familyLine
-	Clients     string          // says which clients the Families measured
-	Groups      []indexGroup    // all scenarios except for the Controls
-	Rows        []indexRow      // the rows of all Groups, in order
-	Controls    []indexRow      // negative controls that run on another program, unless they show a problem
-	Overall     string          // the class of the worst bundle
-	Lead        string          // the gravest problem
-	Failures    []diagnosisView // of its scenario
-	Warnings    []diagnosisView
-	Highlights  highlights
-	NotExamined []string
-	Build       Build
-	Earlier     bool // the page is in the folder of an earlier run
-	Others      []runLink
-}
-
-// newIndexPage prepares the summary of all bundles.
-func newIndexPage(x Index) (indexPage, error) {
-	base, err := newPage("Chaos run "+x.Info.ID, "index.js")
-	if err != nil {
-		return indexPage{}, fmt.Errorf("draw index: %w", err)
-	}
-	proofs := x.proofs()
-	ip := indexPage{page: base, Index: x, Overall: overall(proofs), Highlights: highlightsOfAll(proofs),
-		NotExamined: notExamined(proofs), Warnings: mapSlice(warningsOf(proofs), viewWarning)}
-	ip.Families = familyLines(proofs)
-	ip.Clients = measuredClientsNote(ip.Families)
-	if x.Info.Shard != "" {
-		ip.NotExamined = append(ip.NotExamined, "The scenarios of the other shards; this is shard "+x.Info.Shard+".")
-	}
-	if bad := notPassed(proofs); len(bad) > 0 {
-		p := bad[0]
-		ip.Lead = fmt.Sprintf("%s %s: %s", p.Status.Word(), p.Evidence.Name(), p.lead())
-		ip.Failures = mapSlice(p.Failures(), viewFailure)
-	}
-	var rows []indexRow // the most severe problem first
-	for _, e := range slices.SortedStableFunc(slices.Values(x.Bundles),
-		func(a, b IndexEntry) int { return worseProof(a.proof(), b.proof()) }) {
-		r := reportPage{Proof: e.proof()}
-		r.claims()
-		row := indexRow{IndexEntry: e, Word: e.Status.Word(), Class: statusClass(e.Status), Doc: r.Evidence.Doc,
-			Reason: r.reason(), Claims: slices.Concat(r.App, r.Open, r.Passed, r.Negative), Folded: r.Folded,
-			Warnings: r.Proof.Warnings(), Highlights: highlightsOf(r.Proof)}
-		if r.Evidence.Variant != "" && !r.doubtful() {
-			ip.Controls = append(ip.Controls, row)
-			continue
-		}
-		if e.Proof != nil && r.Evidence.Variant == "" {
-			ip.Build = r.Evidence.Build
-		}
-		rows = append(rows, row)
-	}
-	ip.Groups = groupRows(rows)
-	for _, g := range ip.Groups {
-		ip.Rows = append(ip.Rows, g.Rows...)
-	}
-	return ip, nil
-}
-
-// overall is the class of the index: a failure outranks what is inconclusive or missing.
-func overall(proofs []Proof) string { return statusClass(worstStatus(proofs)) }
-
-func worstStatus(proofs []Proof) Status {
-	worst := StatusPass
-	if len(proofs) == 0 {
-		worst = StatusInconclusive
-	}
-	for _, p := range proofs {
-		switch {
-		case p.Status == StatusFail:
-			return StatusFail
-		case p.Status != StatusPass:
-			worst = StatusInconclusive
-		}
-	}
-	return worst
 }
 
 // draw makes the pictures.
@@ -427,4 +337,37 @@ func (r *reportPage) draw(h *history.History) {
 func paramsOf[C check.Checker](c Claim) (params C, ok bool) {
 	ok = c.Spec.Checker == params.Name() && json.Unmarshal(c.Spec.Params, &params) == nil
 	return params, ok
+}
+
+// stallsText summarizes the stalls in h. It returns "" if stalls were not measured.
+func stallsText(h *history.History) string {
+	s, measured := h.Stalls()
+	if !measured {
+		return ""
+	}
+	sum := func(stalls [][2]int64) string {
+		if len(stalls) == 0 {
+			return "none"
+		}
+		var longest int64
+		for _, x := range stalls {
+			longest = max(longest, x[1]-x[0])
+		}
+		// Within adds up the stalled time. The CPU field only carries the list, which may be of disk stalls.
+		total := history.Stalls{CPU: stalls}.Within(0, h.End())
+		return fmt.Sprintf("%s in all, the longest %s", text.Duration(total), text.Duration(longest))
+	}
+	return "CPU: " + sum(s.CPU) + "; disk: " + sum(s.Disk)
+}
+
+// mapSlice applies convert to each element of from. It returns nil for a nil slice.
+func mapSlice[A, B any](from []A, convert func(A) B) []B {
+	if from == nil {
+		return nil
+	}
+	to := make([]B, len(from))
+	for i, x := range from {
+		to[i] = convert(x)
+	}
+	return to
 }

@@ -18,22 +18,17 @@ import (
 	"github.com/unibus/unibus/reports/check"
 	"github.com/unibus/unibus/reports/history"
 	"github.com/unibus/unibus/reports/internal/chart"
+	"github.com/unibus/unibus/reports/internal/sample"
 )
 
-func drawn(t testing.TB, p reports.Proof, h *history.History) string {
-	t.Helper()
-	b, err := reports.ReportHTML(p, h)
-	must(t, err)
-	return string(b)
-}
-
 func TestReportNeedsNothingElse(t *testing.T) {
-	dir := seal(t, busyHistory(5, 200), sampleEvidence("node-kill", goodClaims()...))
-	finish(t, dir)
-	page := string(read(t, filepath.Join(dir, reports.ReportFile)))
+	dir := sample.Seal(t, sample.BusyHistory(5, 200), sample.Evidence("node-kill", sample.GoodClaims()...))
+	sample.Finish(t, dir)
+	page := string(sample.Read(t, filepath.Join(dir, reports.ReportFile)))
 	for _, want := range []string{"PASS", "node-kill", "make chaos SCENARIO=node-kill SEED=7", "chaos verify .",
 		"kill[n1]#1", "8.70 ms", "stream-intact",
-		"No node said that it was ready", "acks-nothing", "drop-acked", digestA, "prefers-color-scheme", "@media print",
+		"No node said that it was ready", "acks-nothing", "drop-acked", sample.DigestA, "prefers-color-scheme",
+		"@media print",
 		"ready n1", "no answer", "of 16,000 operations are drawn"} {
 		if !strings.Contains(page, want) {
 			t.Errorf("the report does not say %q", want)
@@ -56,9 +51,9 @@ func TestReportNeedsNothingElse(t *testing.T) {
 
 // TestMoments decodes the data that the report's script reads.
 func TestMoments(t *testing.T) {
-	dir := seal(t, busyHistory(5, 200), sampleEvidence("node-kill", intact()))
-	finish(t, dir)
-	m := regexp.MustCompile(`data-packed="([\w-]+)"`).FindSubmatch(read(t, filepath.Join(dir, reports.ReportFile)))
+	dir := sample.Seal(t, sample.BusyHistory(5, 200), sample.Evidence("node-kill", sample.Intact()))
+	sample.Finish(t, dir)
+	m := regexp.MustCompile(`data-packed="([\w-]+)"`).FindSubmatch(sample.Read(t, filepath.Join(dir, reports.ReportFile)))
 	if m == nil {
 		t.Fatal("the report has no data")
 	}
@@ -97,7 +92,7 @@ func TestLogTimes(t *testing.T) {
 
 func TestReportEscapes(t *testing.T) {
 	const evil = `</script><script>alert(1)</script><img src=x onerror=alert(2)>"'`
-	ev := sampleEvidence("node-kill")
+	ev := sample.Evidence("node-kill")
 	ev.Scenario, ev.Doc, ev.Command, ev.Variant, ev.Build.Version, ev.Errors = evil, evil, evil, evil, evil,
 		[]string{evil}
 	ev.Env.Images = map[string]string{evil: evil}
@@ -108,7 +103,7 @@ func TestReportEscapes(t *testing.T) {
 		{Claim: reports.Claim{ID: evil, Text: evil, Expect: check.Fail, ExpectCode: evil}, Result: r}}
 	p.SelfTests = []reports.SelfTest{{Corruption: evil, Claim: evil, Want: evil, Note: evil},
 		{Corruption: evil, Skipped: true, Note: evil}}
-	h := smallHistory()
+	h := sample.SmallHistory()
 	h.Events = append(h.Events,
 		history.Event{At: 5, Kind: "fault", Name: evil, Stage: history.StageDecided, Nodes: []string{evil},
 			Detail: evil},
@@ -118,7 +113,7 @@ func TestReportEscapes(t *testing.T) {
 		history.Event{At: 11, Kind: "mark", Name: evil, Detail: evil}, history.Event{At: 12, Kind: evil, Name: evil})
 	h.Health = append(h.Health, history.Health{Node: evil, Probe: evil, At: 4, Took: 1, Code: 503, Reason: evil})
 	p.Faults = history.Faults(h)
-	page := drawn(t, p, h)
+	page := sample.Drawn(t, p, h)
 	if n := strings.Count(page, "<script>"); n != 1 {
 		t.Errorf("%d scripts, want the one of ours", n)
 	}
@@ -130,7 +125,7 @@ func TestReportEscapes(t *testing.T) {
 func TestReportDrawsEveryStatus(t *testing.T) {
 	for s, word := range map[reports.Status]string{reports.StatusPass: "PASS", reports.StatusFail: "FAIL",
 		reports.StatusInconclusive: "INCONCLUSIVE", reports.StatusNotRun: "NOT RUN", "": ""} {
-		page := drawn(t, reports.Proof{Status: s, Evidence: sampleEvidence("x")}, &history.History{})
+		page := sample.Drawn(t, reports.Proof{Status: s, Evidence: sample.Evidence("x")}, &history.History{})
 		if !strings.Contains(page, `<span class="word">`+word+"</span>") {
 			t.Errorf("status %q: no word %q", s, word)
 		}
@@ -157,7 +152,7 @@ func TestSamplingIsBoundedAndSaid(t *testing.T) {
 		}
 		h.Ops = append(h.Ops, op)
 	}
-	page := drawn(t, reports.Proof{Evidence: sampleEvidence("x"), Ops: len(h.Ops)}, h)
+	page := sample.Drawn(t, reports.Proof{Evidence: sample.Evidence("x"), Ops: len(h.Ops)}, h)
 	d := regexp.MustCompile(`<path class="(ok|bad|unk)" d="(M[^"]{100,})"`).FindAllStringSubmatch(page, -1)
 	count := map[string]int{}
 	for _, m := range d {
@@ -192,7 +187,7 @@ func TestLongRunsAndOddRecordsDraw(t *testing.T) {
 			Noop: true}, {At: 9, Kind: "fault", Name: "kill[n1]", Stage: history.StageNotSeen, Noop: true,
 			Detail: "runs"}}},
 	} {
-		page := drawn(t, reports.Proof{Evidence: sampleEvidence("x"), Faults: history.Faults(h)}, h)
+		page := sample.Drawn(t, reports.Proof{Evidence: sample.Evidence("x"), Faults: history.Faults(h)}, h)
 		if strings.Contains(page, "NaN") || strings.Contains(page, "Inf") {
 			t.Errorf("%s: a coordinate is not a number", name)
 		}
@@ -203,21 +198,21 @@ func TestIndex(t *testing.T) {
 	out := t.TempDir()
 	for _, s := range []string{"cold-start", "node-kill"} {
 		dir := filepath.Join(out, s)
-		sealIn(t, dir, smallHistory(), sampleEvidence(s, intact()))
-		finish(t, dir)
+		sample.SealIn(t, dir, sample.SmallHistory(), sample.Evidence(s, sample.Intact()))
+		sample.Finish(t, dir)
 	}
-	sealIn(t, filepath.Join(out, "unjudged"), smallHistory(), sampleEvidence("unjudged", intact()))
+	sample.SealIn(t, filepath.Join(out, "unjudged"), sample.SmallHistory(), sample.Evidence("unjudged", sample.Intact()))
 	must(t, os.Mkdir(filepath.Join(out, "not-a-bundle"), 0o755))
 	must(t, reports.WriteIndex(out, reports.RunInfo{ID: "r1", Command: "make chaos", Seed: 7, Started: time.Unix(0, 0),
 		Missing: []string{"partition: no <Docker>"}}))
-	page := string(read(t, filepath.Join(out, reports.IndexHTML)))
+	page := string(sample.Read(t, filepath.Join(out, reports.IndexHTML)))
 	for _, want := range []string{`href="cold-start/report.html"`, `href="node-kill/report.html"`, "unjudged",
 		"The proof cannot be read", "no &lt;Docker&gt;", "3 scenarios: 2 pass, 1 inconclusive."} {
 		if !strings.Contains(page, want) {
 			t.Errorf("the index does not say %q", want)
 		}
 	}
-	summary := string(read(t, filepath.Join(out, reports.IndexMarkdown)))
+	summary := string(sample.Read(t, filepath.Join(out, reports.IndexMarkdown)))
 	for _, want := range []string{"## membershipd", ": 3 scenarios: 2 pass, 1 inconclusive.",
 		"| PASS | cold-start | 0 of ",
 		"| INCONCLUSIVE | unjudged | The proof cannot be read"} {
@@ -234,12 +229,12 @@ func TestIndex(t *testing.T) {
 // Text from outside stays text in the summary of a CI job, and keeps to its cell.
 func TestSummaryIsEscaped(t *testing.T) {
 	out := t.TempDir()
-	ev := sampleEvidence("x", intact())
+	ev := sample.Evidence("x", sample.Intact())
 	ev.NotRun = "no | [link](http://192.0.2.1) <img src=x>\n# heading `code` \"$JS.API\""
-	sealIn(t, filepath.Join(out, "x"), nil, ev)
-	finish(t, filepath.Join(out, "x"))
+	sample.SealIn(t, filepath.Join(out, "x"), nil, ev)
+	sample.Finish(t, filepath.Join(out, "x"))
 	must(t, reports.WriteIndex(out, reports.RunInfo{ID: "r"}))
-	summary := string(read(t, filepath.Join(out, reports.IndexMarkdown)))
+	summary := string(sample.Read(t, filepath.Join(out, reports.IndexMarkdown)))
 	want := "no \\| \\[link\\](http://192.0.2.1) &lt;img src=x&gt; # heading \\`code\\` \"\\$JS.API\""
 	if !strings.Contains(summary, want) {
 		t.Errorf("the summary does not hold %s:\n%s", want, summary)
@@ -247,10 +242,10 @@ func TestSummaryIsEscaped(t *testing.T) {
 }
 
 func TestTable(t *testing.T) {
-	good := finish(t, seal(t, sampleHistory(2), sampleEvidence("node-kill", goodClaims()...)))
-	ev := sampleEvidence("partition", intact())
+	good := sample.Finish(t, sample.Seal(t, sample.History(2), sample.Evidence("node-kill", sample.GoodClaims()...)))
+	ev := sample.Evidence("partition", sample.Intact())
 	ev.NotRun = "needs the network capability\x1b[31m"
-	skipped := finish(t, seal(t, nil, ev))
+	skipped := sample.Finish(t, sample.Seal(t, nil, ev))
 	text := reports.Table([]reports.Proof{good, skipped}, reports.Claims)
 	for _, want := range []string{"(at most 20 s)", "lost writes 0 (at most 0)",
 		"node-kill", "stream-intact", "PASS", "FAIL, expected",
@@ -274,7 +269,7 @@ func TestTable(t *testing.T) {
 // TestBriefTable: a line for what passed, and for the rest the claims that are not as wanted and no
 // others.
 func TestBriefTable(t *testing.T) {
-	good := finish(t, seal(t, sampleHistory(2), sampleEvidence("node-kill", goodClaims()...)))
+	good := sample.Finish(t, sample.Seal(t, sample.History(2), sample.Evidence("node-kill", sample.GoodClaims()...)))
 	bad := good
 	bad.Evidence.Scenario, bad.Status, bad.Claims = "partition", reports.StatusFail, slices.Clone(good.Claims)
 	bad.Claims[0].Satisfied, bad.Claims[0].Result.Verdict, bad.Claims[0].Result.Code = false, check.Fail,
@@ -297,21 +292,15 @@ func TestBriefTable(t *testing.T) {
 	}
 }
 
-func TestFaultsOfARecord(t *testing.T) {
-	e := func(at int64, st history.Stage, data map[string]any) history.Event {
-		return history.Event{At: at, Kind: "fault", Name: "kill[n1]#1", Stage: st, Nodes: []string{"n1"},
-			Detail: string(st), Data: data}
+func TestLostRaceIsDrawnAsNoFailure(t *testing.T) {
+	h := &history.History{}
+	for _, code := range []string{"conflict", "conflict", "unavailable"} {
+		h.Ops = append(h.Ops, history.Op{Kind: history.Update, Invoke: 1, Complete: 9, Outcome: history.Failed, Err: code})
 	}
-	force := func(b bool) map[string]any { return map[string]any{"in_force": b} }
-	h := &history.History{Events: []history.Event{e(1, history.StageAbsent, force(false)),
-		e(2, history.StageDecided, nil), e(3, history.StageInForce, force(true)), e(4, history.StageHealing, nil),
-		e(5, history.StageHealed, force(false))}}
-	if f := history.Faults(h)[0]; f.Decided != 2 || f.InForce != 3 || f.Healing != 4 || f.Healed != 5 ||
-		f.NotSeen != "" || f.Measured != "in-force" {
-		t.Errorf("got %+v", f)
-	}
-	h.Events[2].Data, h.Events[4].Data = force(false), force(true)
-	if f := history.Faults(h)[0]; f.InForce != 0 || f.Healed != 0 || f.NotSeen == "" {
-		t.Errorf("a probe that says otherwise was not believed: %+v", f)
+	page := sample.Drawn(t, reports.Proof{}, h)
+	for _, want := range []string{"acked 0, and 2 refused as expected", "failed 1:"} {
+		if !strings.Contains(page, want) {
+			t.Errorf("the report does not say %q", want)
+		}
 	}
 }

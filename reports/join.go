@@ -9,7 +9,6 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/unibus/unibus/reports/history"
 	"github.com/unibus/unibus/reports/text"
 )
 
@@ -90,21 +89,6 @@ func joinShard(shard string, found map[string]string, one *Consistent) error {
 	return errors.Join(errs...)
 }
 
-func readIndexFile(dir string) (Index, error) {
-	b, err := readSmall(dir, IndexJSON)
-	if err != nil {
-		return Index{}, err
-	}
-	if format := formatOf(b); format != "" && format != IndexFormat && format != firstIndexFormat {
-		return Index{}, fmt.Errorf("%w: %s is %q, this version reads %q", ErrFormat, IndexJSON, format, IndexFormat)
-	}
-	var f indexFile
-	if err := history.DecodeJSON(b, &f); err != nil {
-		return Index{}, fmt.Errorf("read %s: %w", IndexJSON, err)
-	}
-	return f.current(), nil
-}
-
 // Consistent checks that bundles are of one run: the same plan, seed, harness, build under test and
 // sync policy. Otherwise a failed bundle could be replaced by one of another run.
 type Consistent struct {
@@ -151,7 +135,7 @@ func (c *Consistent) Add(dir string, ev Evidence) string {
 				dir, was.dir, p[0], text.BriefJSON(cmp.Or(p[1], "(none)")), text.BriefJSON(cmp.Or(was.value, "(none)")))
 		}
 	}
-	if ev.Format == firstEvidenceFormat { // it has no plan, so the bundles that are there stand for one
+	if !RecordsPlan(ev) { // the bundles that are there stand for the plan
 		c.Plan.Scenarios = slices.Compact(slices.Sorted(slices.Values(append(c.Plan.Scenarios, ev.Scenario))))
 		return ""
 	}

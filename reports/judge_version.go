@@ -38,7 +38,8 @@ func checkerFiles() map[string][]byte {
 	for folder, embedded := range folders {
 		// Embedded files can always be read.
 		_ = fs.WalkDir(embedded, ".", func(name string, d fs.DirEntry, _ error) error {
-			if !d.IsDir() && !strings.HasSuffix(name, "_test.go") {
+			onlyForTests := strings.HasSuffix(name, "_test.go") || path.Dir(name) == "internal/sample"
+			if !d.IsDir() && !onlyForTests {
 				files[path.Join(folder, name)], _ = embedded.ReadFile(name)
 			}
 			return nil
@@ -47,8 +48,8 @@ func checkerFiles() map[string][]byte {
 	return files
 }
 
-// checkerDigest returns this program's value of [Proof.JudgedBy]. Programs with the same checkers have the same value.
-var checkerDigest = sync.OnceValue(func() string {
+// CheckerDigest returns this program's value of [Proof.JudgedBy]. Programs with the same checkers have the same value.
+var CheckerDigest = sync.OnceValue(func() string {
 	sum := sha256.New()
 	files := checkerFiles()
 	for _, name := range slices.Sorted(maps.Keys(files)) {

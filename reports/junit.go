@@ -48,9 +48,9 @@ type junitProblem struct {
 	Text    string `xml:",chardata"`
 }
 
-// junitXML is the proof as one JUnit suite with a case for each claim and self-test. An
+// JUnitXML is the proof as one JUnit suite with a case for each claim and self-test. An
 // inconclusive run has an error, and never only passes.
-func junitXML(p Proof) ([]byte, error) {
+func JUnitXML(p Proof) ([]byte, error) {
 	ev := p.Evidence
 	s := junitSuite{
 		Name: ev.Name(), Time: fmt.Sprintf("%.3f", ev.Seconds),
@@ -86,22 +86,22 @@ func junitXML(p Proof) ([]byte, error) {
 func junitCases(p Proof) []junitCase {
 	class := p.Evidence.Name()
 	var grave, run, rest []junitCase
-	for _, r := range p.gravestFirst() {
+	for _, r := range p.GravestFirst() {
 		c := junitClaim(p, r)
 		switch {
-		case p.cutOff(r):
+		case p.CutOff(r):
 			c.Error, c.Skipped = nil, &junitProblem{Message: "Not checked: the run stopped early."}
 			rest = append(rest, c)
-		case harmOf(r) < check.HarmOutage:
+		case r.Harm() < check.HarmOutage:
 			grave = append(grave, c)
 		default:
 			rest = append(rest, c)
 		}
 	}
 	if p.Stopped != "" {
-		_, folded := p.shown()
+		_, folded := p.Shown()
 		run = append(run, junitCase{Name: "run", ClassName: class,
-			Error: &junitProblem{Message: p.Stopped, Type: "stopped-early", Text: foldedText(folded)}})
+			Error: &junitProblem{Message: p.Stopped, Type: "stopped-early", Text: FoldedText(folded)}})
 	}
 	for i, e := range p.Evidence.Errors {
 		run = append(run, junitCase{Name: fmt.Sprintf("harness %d", i+1), ClassName: class,
@@ -109,12 +109,12 @@ func junitCases(p Proof) []junitCase {
 	}
 	cs := slices.Concat(grave, run, rest)
 	for _, d := range p.Warnings() { // JUnit has no warnings, and viewers hide the output of a pass
-		cs = append(cs, junitCase{Name: "warning " + d.title(), ClassName: class,
+		cs = append(cs, junitCase{Name: "warning " + diagnosisTitle(d), ClassName: class,
 			Skipped: &junitProblem{Message: "Warning: " + d.Observed, Text: junitText(d)}})
 	}
 	for i, s := range p.Evidence.NotExamined {
 		cs = append(cs, junitCase{Name: fmt.Sprintf("not examined %d", i+1), ClassName: class,
-			Skipped: &junitProblem{Message: notExaminedLabel + s}})
+			Skipped: &junitProblem{Message: NotExaminedLabel + s}})
 	}
 	for _, t := range p.SelfTests {
 		cs = append(cs, junitSelfTest(class, t))
@@ -122,7 +122,7 @@ func junitCases(p Proof) []junitCase {
 	if p.Evidence.NotRun != "" && len(cs) == 0 {
 		cs = append(cs, junitCase{Name: "run", ClassName: class, Skipped: &junitProblem{Message: p.Evidence.NotRun}})
 	}
-	if p.doubtful() && !slices.ContainsFunc(cs, func(c junitCase) bool { return c.Failure != nil || c.Error != nil }) {
+	if p.Doubtful() && !slices.ContainsFunc(cs, func(c junitCase) bool { return c.Failure != nil || c.Error != nil }) {
 		cs = slices.Insert(cs, 0, junitCase{Name: "run", ClassName: class, Error: &junitProblem{Message: p.Why}})
 	}
 	return cs
@@ -131,9 +131,9 @@ func junitCases(p Proof) []junitCase {
 func junitClaim(p Proof, r ClaimResult) junitCase {
 	class, notRun := p.Evidence.Name(), p.Evidence.NotRun
 	c := junitCase{Name: r.Claim.ID, ClassName: class, Out: r.Claim.Text}
-	problem := &junitProblem{Message: p.observed(r), Type: r.Result.Code}
+	problem := &junitProblem{Message: p.Observed(r), Type: r.Result.Code}
 	if r.Result.Verdict == check.Fail {
-		problem.Text = junitText(p.diagnose(r)) + "\nPromise: " + r.Result.Promise
+		problem.Text = junitText(p.Diagnose(r)) + "\nPromise: " + r.Result.Promise
 	}
 	switch {
 	case notRun != "":
@@ -155,7 +155,7 @@ func junitClaim(p Proof, r ClaimResult) junitCase {
 }
 
 func junitText(d Diagnosis) string {
-	lines := mapSlice(d.fields(check.MaxWitnesses), func(f field) string { return f.label + ": " + f.text })
+	lines := mapSlice(diagnosisFields(d, check.MaxWitnesses), func(f field) string { return f.label + ": " + f.text })
 	return strings.Join(lines, "\n")
 }
 
@@ -167,7 +167,7 @@ func junitSelfTest(class string, t SelfTest) junitCase {
 	case !t.Detected:
 		c.Error = &junitProblem{Type: t.Code,
 			Message: "The checker did not detect the corrupted history: want " + t.Want + ", got " +
-				verdictWithCode(t.Got, t.Code)}
+				VerdictWithCode(t.Got, t.Code)}
 	}
 	return c
 }

@@ -1,70 +1,15 @@
 package reports_test
 
 import (
-	"encoding/xml"
 	"fmt"
-	"html"
-	"path/filepath"
-	"regexp"
 	"strings"
 	"testing"
 
 	"github.com/unibus/unibus/reports"
 	"github.com/unibus/unibus/reports/check"
 	"github.com/unibus/unibus/reports/history"
+	"github.com/unibus/unibus/reports/internal/sample"
 )
-
-// outputs judges a run, and returns every report about it as a reader sees its text.
-func outputs(t *testing.T, h *history.History, ev reports.Evidence) (reports.Proof, map[string]string) {
-	t.Helper()
-	dir := seal(t, h, ev)
-	out := filepath.Dir(dir)
-	p := finish(t, dir)
-	_, err := reports.Verify(dir)
-	must(t, err)
-	must(t, reports.WriteIndex(out, reports.RunInfo{ID: ev.Plan.Run}))
-	matrix, err := reports.Matrix{Columns: []reports.MatrixColumn{{Build: "b", Proofs: []reports.Proof{p}}}}.HTML()
-	must(t, err)
-	junit := read(t, filepath.Join(dir, reports.JUnitFile))
-	must(t, xml.Unmarshal(junit, new(struct{})))
-	all := map[string]string{"why": p.Why,
-		"headline": strings.Join(strings.Fields(reports.Headline([]reports.Proof{p})), " ")}
-	for name, b := range map[string][]byte{"matrix": matrix, "junit": junit,
-		"report":  read(t, filepath.Join(dir, reports.ReportFile)),
-		"index":   read(t, filepath.Join(out, reports.IndexHTML)),
-		"summary": []byte(strings.ReplaceAll(string(read(t, filepath.Join(out, reports.IndexMarkdown))), `\`, "")),
-	} {
-		if strings.Contains(string(b), "<img") {
-			t.Errorf("%s: text became markup", name)
-		}
-		all[name] = html.UnescapeString(string(b))
-	}
-	return p, all
-}
-
-// wantInOrder demands that every report has these texts, and has the first of each in this order.
-func wantInOrder(t *testing.T, all map[string]string, texts ...string) {
-	t.Helper()
-	for name, s := range all {
-		last := -1
-		for _, want := range texts {
-			at := strings.Index(s, want)
-			if at <= last {
-				t.Errorf("%s: %q is missing or comes too early", name, want)
-			}
-			last = at
-		}
-	}
-}
-
-func wantNowhere(t *testing.T, all map[string]string, pattern string) {
-	t.Helper()
-	for name, s := range all {
-		if m := regexp.MustCompile(pattern).FindString(s); m != "" {
-			t.Errorf("%s says %q", name, m)
-		}
-	}
-}
 
 func stopEarly(h *history.History, why string) {
 	h.Events = append(h.Events, history.Event{At: 8 * second, Kind: "phase", Name: "inject kill"},
@@ -72,22 +17,22 @@ func stopEarly(h *history.History, why string) {
 }
 
 func needsMark(id string) reports.Claim {
-	return positive(id, "Writes go on.", check.Availability{Window: check.Window{From: "steady", To: "faults-end"}})
+	return sample.Positive(id, "Writes go on.", check.Availability{Window: check.Window{From: "steady", To: "faults-end"}})
 }
 
 func tooSlow() reports.Claim {
-	return positive("write-gap", "Writes go on.", check.Availability{Window: check.Window{From: "steady"},
+	return sample.Positive("write-gap", "Writes go on.", check.Availability{Window: check.Window{From: "steady"},
 		WithinSeconds: 0.0001})
 }
 
 func TestNotExaminedStandsBesideAPass(t *testing.T) {
-	ev := sampleEvidence("node-kill", intact())
+	ev := sample.Evidence("node-kill", sample.Intact())
 	ev.NotExamined = []string{"The mirror <img src=x> | M gets no claim."}
-	p, all := outputs(t, smallHistory(), ev)
+	p, all := sample.Outputs(t, sample.SmallHistory(), ev)
 	if p.Status != reports.StatusPass {
 		t.Errorf("%s: %s", p.Status, p.Why)
 	}
-	wantInOrder(t, all, "Not examined", ev.NotExamined[0])
+	sample.WantInOrder(t, all, "Not examined", ev.NotExamined[0])
 	if want := "0 of 60 acknowledged writes lost (test clients' messages)"; !strings.Contains(all["headline"], want) {
 		t.Errorf("the headline is %q", all["headline"])
 	}
@@ -95,14 +40,14 @@ func TestNotExaminedStandsBesideAPass(t *testing.T) {
 
 func TestNoZeroLossAboveARunThatDidNotPass(t *testing.T) {
 	for _, other := range []reports.Claim{tooSlow(), needsMark("open")} {
-		_, all := outputs(t, smallHistory(), sampleEvidence("node-kill", intact(), other))
-		wantInOrder(t, all, other.ID)
-		wantNowhere(t, all, "acknowledged writes lost")
+		_, all := sample.Outputs(t, sample.SmallHistory(), sample.Evidence("node-kill", sample.Intact(), other))
+		sample.WantInOrder(t, all, other.ID)
+		sample.WantNowhere(t, all, "acknowledged writes lost")
 	}
 }
 
 func TestLostRevisionsAreCountedAndLead(t *testing.T) {
-	h := smallHistory()
+	h := sample.SmallHistory()
 	for i := int64(1); i <= 3; i++ {
 		h.Ops = append(h.Ops, history.Op{ID: 100 + i, Client: "kv", Kind: history.Put, Target: "carts", Key: "k",
 			Value: fmt.Sprint(i), Invoke: i * second, Complete: i*second + 1e6, Outcome: history.OK, Seq: uint64(i)})
@@ -110,18 +55,18 @@ func TestLostRevisionsAreCountedAndLead(t *testing.T) {
 	h.Items = append(h.Items, history.Item{Target: "carts", Seq: 3, Key: "k", Value: "3"})
 	h.Drains = append(h.Drains, history.Drain{Target: "carts", At: 7 * second, Complete: true, Items: 1, First: 3,
 		Last: 3})
-	again := intact()
+	again := sample.Intact()
 	again.ID = "the-same-writes"
-	_, all := outputs(t, h, sampleEvidence("node-kill", tooSlow(), intact(), again,
-		positive("kv-durable", "No revision is lost.", check.KVDurable{Target: "carts", History: 5})))
-	wantInOrder(t, all, "kv-durable", "write-gap")
+	_, all := sample.Outputs(t, h, sample.Evidence("node-kill", tooSlow(), sample.Intact(), again,
+		sample.Positive("kv-durable", "No revision is lost.", check.KVDurable{Target: "carts", History: 5})))
+	sample.WantInOrder(t, all, "kv-durable", "write-gap")
 	delete(all, "why")
 	delete(all, "junit")
-	wantInOrder(t, all, "kv-durable", "2 of 63 acknowledged writes lost (test clients' messages and bucket writes)")
+	sample.WantInOrder(t, all, "kv-durable", "2 of 63 acknowledged writes lost (test clients' messages and bucket writes)")
 }
 
 func TestReusedRevisionCountsAsLost(t *testing.T) {
-	h := smallHistory()
+	h := sample.SmallHistory()
 	for i, revision := range []uint64{1, 1, 2} {
 		at := int64(i+1) * second
 		h.Ops = append(h.Ops, history.Op{ID: int64(100 + i), Client: "kv", Kind: history.Put, Target: "carts", Key: "k",
@@ -130,73 +75,73 @@ func TestReusedRevisionCountsAsLost(t *testing.T) {
 	h.Items = append(h.Items, history.Item{Target: "carts", Seq: 2, Key: "k", Value: "2"})
 	h.Drains = append(h.Drains, history.Drain{Target: "carts", At: 7 * second, Complete: true, Items: 1, First: 2,
 		Last: 2})
-	p, _ := outputs(t, h, sampleEvidence("node-kill",
-		positive("kv-linearizable", "The keys are registers.", check.KVLinearizable{Target: "carts"}),
-		positive("kv-durable", "The last value stays.", check.KVDurable{Target: "carts", History: 1})))
+	p, _ := sample.Outputs(t, h, sample.Evidence("node-kill",
+		sample.Positive("kv-linearizable", "The keys are registers.", check.KVLinearizable{Target: "carts"}),
+		sample.Positive("kv-durable", "The last value stays.", check.KVDurable{Target: "carts", History: 1})))
 	if got := reports.Headline([]reports.Proof{p}); !strings.Contains(got, "1 of 3 acknowledged writes lost") {
 		t.Error(got)
 	}
-	wantInOrder(t, map[string]string{"terminal": reports.OnTerminal([]reports.Proof{p}, 80, false)},
+	sample.WantInOrder(t, map[string]string{"terminal": reports.OnTerminal([]reports.Proof{p}, 80, false)},
 		"lost writes 1 (at most 0)", "missing at the end 0")
 }
 
 func TestEarlyEndGivesItsReason(t *testing.T) {
 	const why = `there is no stream "<img src=x>"`
-	claims := []reports.Claim{needsMark("first"), intact(), needsMark("second")}
+	claims := []reports.Claim{needsMark("first"), sample.Intact(), needsMark("second")}
 	for name, end := range map[string]func(*history.History, *reports.Evidence){
 		"cluster": func(h *history.History, _ *reports.Evidence) { stopEarly(h, why) },
 		"harness": func(_ *history.History, ev *reports.Evidence) { ev.Errors = []string{why} },
 	} {
 		t.Run(name, func(t *testing.T) {
-			h, ev := smallHistory(), sampleEvidence("node-kill", claims...)
+			h, ev := sample.SmallHistory(), sample.Evidence("node-kill", claims...)
 			end(h, &ev)
-			p, all := outputs(t, h, ev)
-			wantInOrder(t, all, why, "2 claims could be checked: first, second.")
+			p, all := sample.Outputs(t, h, ev)
+			sample.WantInOrder(t, all, why, "2 claims could be checked: first, second.")
 			if p.Status != reports.StatusInconclusive || !strings.Contains(all["junit"], `failures="0" errors="1"`) {
 				t.Errorf("%s\n%s", p.Status, all["junit"])
 			}
 			all["table"] = reports.Table([]reports.Proof{p}, reports.Claims)
 			all["brief"] = reports.Table([]reports.Proof{p}, reports.Brief)
-			wantNowhere(t, all, "has no mark|no-mark|acknowledged writes lost")
+			sample.WantNowhere(t, all, "has no mark|no-mark|acknowledged writes lost")
 		})
 	}
 }
 
 func TestEarlyEndHidesNoOtherProblem(t *testing.T) {
-	h := smallHistory()
+	h := sample.SmallHistory()
 	stopEarly(h, "no leader")
 	unknown := reports.Claim{ID: "misspelt", Spec: check.Spec{Checker: "no-such-checker"}, Expect: check.Pass}
-	_, all := outputs(t, h, sampleEvidence("node-kill", needsMark("open"), unknown))
-	wantInOrder(t, all, "no leader", "no-such-checker")
+	_, all := sample.Outputs(t, h, sample.Evidence("node-kill", needsMark("open"), unknown))
+	sample.WantInOrder(t, all, "no leader", "no-such-checker")
 }
 
 func TestCausesComeFirst(t *testing.T) {
-	h := smallHistory()
+	h := sample.SmallHistory()
 	h.Items = h.Items[1:]
 	h.Drains[0].Items--
 	h.Events = append(h.Events, history.Event{At: 2 * second, Kind: check.KindAssertion, Name: "index out of order"})
 	stopEarly(h, "no leader")
-	p, all := outputs(t, h, sampleEvidence("node-kill", tooSlow(), intact(),
-		positive("assertions-hold", "No assertion fails.", check.Assertions{})))
-	wantInOrder(t, all, "index out of order", "stream-intact", "no leader")
+	p, all := sample.Outputs(t, h, sample.Evidence("node-kill", tooSlow(), sample.Intact(),
+		sample.Positive("assertions-hold", "No assertion fails.", check.Assertions{})))
+	sample.WantInOrder(t, all, "index out of order", "stream-intact", "no leader")
 	if got := p.Failed(); len(got) != 3 || got[2].Claim.ID != "write-gap" {
 		t.Errorf("failed: %+v", got)
 	}
 }
 
 func TestPanicLeadsTheStepThatItBroke(t *testing.T) {
-	h := smallHistory()
+	h := sample.SmallHistory()
 	exit := history.Exit{Node: "n1", At: 2 * second, Code: 2, Panicked: true, Said: "panic: nil map"}
 	h.Events = append(h.Events, exit.Event(), history.Event{At: 8 * second, Kind: "phase", Name: "stop n1"},
 		history.Event{At: 9 * second, Kind: "note", Name: "harness error", Detail: "stop n1: it does not run"})
-	_, all := outputs(t, h, sampleEvidence("node-kill", needsMark("open"), tooSlow(),
-		positive("no-unplanned-exit", "No server exits.", check.Exits{})))
-	wantInOrder(t, all, "panic: nil map", "it does not run", "1 claim could be checked")
-	wantNowhere(t, all, "has no mark|harness failed")
+	_, all := sample.Outputs(t, h, sample.Evidence("node-kill", needsMark("open"), tooSlow(),
+		sample.Positive("no-unplanned-exit", "No server exits.", check.Exits{})))
+	sample.WantInOrder(t, all, "panic: nil map", "it does not run", "1 claim could be checked")
+	sample.WantNowhere(t, all, "has no mark|harness failed")
 }
 
 func TestOperatorActionIsNoFaultAndItsRefusalNoErrorOfTheHarness(t *testing.T) {
-	h, ev := smallHistory(), sampleEvidence("node-kill", intact())
+	h, ev := sample.SmallHistory(), sample.Evidence("node-kill", sample.Intact())
 	action := func(at int64, name string, stage history.Stage, detail string) {
 		h.Events = append(h.Events, history.Event{At: at * second, Kind: "fault", Name: name, Stage: stage,
 			Detail: detail, Data: map[string]any{history.DataAction: true}})
@@ -204,37 +149,39 @@ func TestOperatorActionIsNoFaultAndItsRefusalNoErrorOfTheHarness(t *testing.T) {
 	action(8, "purge[ORDERS]", history.StageInForce, "it is empty")
 	action(9, "move-stream[ORDERS]", history.StageNotSeen, "refused: no suitable peers")
 	ev.Errors = []string{"do move-stream: refused: no suitable peers"}
-	_, all := outputs(t, h, ev)
-	wantNowhere(t, all, "harness failed")
-	wantInOrder(t, map[string]string{"report": all["report"]}, "was refused: no suitable peers", "1 operator action")
+	_, all := sample.Outputs(t, h, ev)
+	sample.WantNowhere(t, all, "harness failed")
+	sample.WantInOrder(t, map[string]string{"report": all["report"]}, "was refused: no suitable peers",
+		"1 operator action")
 }
 
 func TestHeadlineHasAnExampleOfTheFailure(t *testing.T) {
-	p, all := outputs(t, smallHistory(), sampleEvidence("node-kill", tooSlow()))
+	p, all := sample.Outputs(t, sample.SmallHistory(), sample.Evidence("node-kill", tooSlow()))
 	if want := p.Failed()[0].Result.Witnesses[0].Text; !strings.Contains(all["headline"], want) {
 		t.Errorf("%q lacks %q", all["headline"], want)
 	}
 }
 
 func TestIndexMissesAPlannedScenario(t *testing.T) {
-	ev := sampleEvidence("node-kill", intact())
+	ev := sample.Evidence("node-kill", sample.Intact())
 	ev.Plan.Scenarios = append(ev.Plan.Scenarios, "partition")
-	_, all := outputs(t, smallHistory(), ev)
+	_, all := sample.Outputs(t, sample.SmallHistory(), ev)
 	pages := map[string]string{"index": all["index"], "summary": all["summary"]}
-	wantInOrder(t, pages, "2 scenarios: 1 pass, 1 inconclusive.", "INCONCLUSIVE partition: ")
+	sample.WantInOrder(t, pages, "2 scenarios: 1 pass, 1 inconclusive.", "INCONCLUSIVE partition: ")
 }
 
 func TestInconclusiveRunIsNoGreenJUnit(t *testing.T) {
-	_, all := outputs(t, smallHistory(), sampleEvidence("node-kill", intact(), intact()))
+	_, all := sample.Outputs(t, sample.SmallHistory(), sample.Evidence("node-kill", sample.Intact(), sample.Intact()))
 	if !strings.Contains(all["junit"], `errors="1"`) {
 		t.Error(all["junit"])
 	}
 }
 
 func TestNoTimeForWhatDidNotHappen(t *testing.T) {
-	h := smallHistory()
+	h := sample.SmallHistory()
 	h.Events = append(h.Events, history.ConvergedEvent("first start", history.Convergence{Why: "no node is ready"}))
-	p, _ := outputs(t, h, sampleEvidence("node-kill", positive("recovery", "It recovers.", check.Converged{})))
+	p, _ := sample.Outputs(t, h, sample.Evidence("node-kill",
+		sample.Positive("recovery", "It recovers.", check.Converged{})))
 	table := reports.Table([]reports.Proof{p}, reports.Claims)
 	if strings.Contains(table, " 0 s") || len(p.Timings()) > 0 {
 		t.Errorf("timings %v\n%s", p.Timings(), table)

@@ -10,7 +10,6 @@ import (
 	"io"
 	"io/fs"
 	"maps"
-	"os"
 	"path"
 	"path/filepath"
 	"slices"
@@ -19,9 +18,8 @@ import (
 
 // Bounds for bundles that may come from anyone.
 const (
-	maxFiles     = 20_000
-	maxBytes     = 8 << 30  // of all files that Verify hashes; real bundles have 1 to 100 MB
-	maxSmallFile = 32 << 20 // of a file that is read whole: evidence.json, proof.json, MANIFEST
+	maxFiles = 20_000
+	maxBytes = 8 << 30 // of all files that Verify hashes; real bundles have 1 to 100 MB
 )
 
 // judgementFiles are written after the evidence is sealed. Everything else in a bundle is evidence.
@@ -31,11 +29,11 @@ var judgementFiles = []string{ProofFile, ReportFile, JUnitFile}
 // not list it.
 const AttestationFile = "attestation.sigstore.json"
 
-// manifest maps paths to their sha256 in hex. `sha256sum -c MANIFEST` reads the file too.
-type manifest map[string]string
+// A Manifest maps paths to their sha256 in hex. `sha256sum -c MANIFEST` reads the file too.
+type Manifest map[string]string
 
 // text is the content of the manifest's file, sorted by path.
-func (m manifest) text() []byte {
+func (m Manifest) text() []byte {
 	var b bytes.Buffer
 	for _, p := range slices.Sorted(maps.Keys(m)) {
 		fmt.Fprintf(&b, "%s  %s\n", m[p], p)
@@ -43,14 +41,18 @@ func (m manifest) text() []byte {
 	return b.Bytes()
 }
 
-func (m manifest) write(dir string) error {
-	return writeFile(filepath.Join(dir, ManifestFile), m.text())
+func (m Manifest) write(dir string) error {
+	return WriteFile(filepath.Join(dir, ManifestFile), m.text())
 }
 
 // evidence is the manifest as it was sealed, before judgement.
-func (m manifest) evidence() manifest { return m.without(judgementFiles...) }
+func (m Manifest) evidence() Manifest { return m.Without(judgementFiles...) }
 
-func (m manifest) without(paths ...string) manifest {
+// EvidenceDigest is the digest of the manifest as it was sealed. See [Proof.EvidenceDigest].
+func (m Manifest) EvidenceDigest() string { return m.evidence().Digest() }
+
+// Without returns a copy of the manifest that lacks the given paths.
+func (m Manifest) Without(paths ...string) Manifest {
 	rest := maps.Clone(m)
 	for _, p := range paths {
 		delete(rest, p)
@@ -58,8 +60,8 @@ func (m manifest) without(paths ...string) manifest {
 	return rest
 }
 
-// digest is the "sha256:<hex>" of the manifest's file.
-func (m manifest) digest() string {
+// Digest is the "sha256:<hex>" of the manifest's file.
+func (m Manifest) Digest() string {
 	s := sha256.Sum256(m.text())
 	return "sha256:" + hex.EncodeToString(s[:])
 }
@@ -79,7 +81,7 @@ var ErrUnsigned = errors.New("the bundle is not signed")
 
 // ReadAttestation reads a bundle's signature file. Package attest checks it.
 func ReadAttestation(dir string) ([]byte, error) {
-	b, err := readSmall(dir, AttestationFile)
+	b, err := ReadSmall(dir, AttestationFile)
 	if errors.Is(err, ErrIncomplete) {
 		return nil, fmt.Errorf("%w: %s is missing", ErrUnsigned, AttestationFile)
 	}
@@ -88,14 +90,15 @@ func ReadAttestation(dir string) ([]byte, error) {
 
 // WriteAttestation stores a bundle's signature, and replaces an earlier one.
 func WriteAttestation(dir string, file []byte) error {
-	if err := writeFile(filepath.Join(dir, AttestationFile), file); err != nil {
+	if err := WriteFile(filepath.Join(dir, AttestationFile), file); err != nil {
 		return fmt.Errorf("write %s: %w", AttestationFile, err)
 	}
 	return nil
 }
 
-func readManifest(dir string) (manifest, error) {
-	b, err := readSmall(dir, ManifestFile)
+// ReadManifest reads the manifest of the bundle in dir, without comparing it with the files.
+func ReadManifest(dir string) (Manifest, error) {
+	b, err := ReadSmall(dir, ManifestFile)
 	if err != nil {
 		return nil, err
 	}
@@ -104,8 +107,8 @@ func readManifest(dir string) (manifest, error) {
 
 // parseManifest accepts exactly what text writes: sorted paths, each once, none that leaves the
 // bundle.
-func parseManifest(b []byte) (manifest, error) {
-	m := manifest{}
+func parseManifest(b []byte) (Manifest, error) {
+	m := Manifest{}
 	sc := bufio.NewScanner(bytes.NewReader(b))
 	for n := 1; sc.Scan(); n++ {
 		sum, p, ok := strings.Cut(sc.Text(), "  ")
@@ -177,12 +180,12 @@ func listTree(dir string) (files []string, size int64, err error) {
 }
 
 // hashTree makes the manifest of everything below dir.
-func hashTree(dir string) (manifest, error) {
+func hashTree(dir string) (Manifest, error) {
 	files, _, err := listTree(dir)
 	if err != nil {
 		return nil, fmt.Errorf("list bundle: %w", err)
 	}
-	m := manifest{}
+	m := Manifest{}
 	for _, p := range files {
 		if err := plainPath(p); err != nil {
 			return nil, fmt.Errorf("list bundle: %w", err)
@@ -195,7 +198,7 @@ func hashTree(dir string) (manifest, error) {
 }
 
 func hashFile(dir, name string) (sum string, err error) {
-	f, err := openIn(dir, name)
+	f, err := OpenIn(dir, name)
 	if err != nil {
 		return "", err
 	}
@@ -207,39 +210,47 @@ func hashFile(dir, name string) (sum string, err error) {
 	return hex.EncodeToString(s.Sum(nil)), nil
 }
 
-// openIn opens a plain file of the bundle. Links are errors.
-func openIn(dir, name string) (*os.File, error) {
-	root, err := os.OpenRoot(dir)
-	if err != nil {
-		return nil, err
+// CheckFinished returns an error unless the manifest lists the files that every finished bundle has.
+func (m Manifest) CheckFinished() error {
+	var errs []error
+	for _, p := range append([]string{EvidenceFile}, judgementFiles...) {
+		if _, ok := m[p]; !ok {
+			errs = append(errs, fmt.Errorf("%w: the manifest has no %s", ErrIncomplete, p))
+		}
 	}
-	defer func() { _ = root.Close() }() // files opened through it stay open
-	st, err := root.Lstat(filepath.FromSlash(name))
-	if err != nil {
-		return nil, err
-	}
-	if !st.Mode().IsRegular() {
-		return nil, fmt.Errorf("%w: %s is not a plain file (%s)", ErrTampered, name, st.Mode().Type())
-	}
-	return root.Open(filepath.FromSlash(name))
+	return errors.Join(errs...)
 }
 
-// readSmall reads a file whole. Its size is bounded.
-func readSmall(dir, name string) (b []byte, err error) {
-	f, err := openIn(dir, name)
-	if errors.Is(err, fs.ErrNotExist) {
-		return nil, fmt.Errorf("%w: %s is missing", ErrIncomplete, name)
-	}
+// CheckFiles reports every file in dir that is missing, extra or changed. Extra files named in except
+// are fine.
+func (m Manifest) CheckFiles(dir string, except ...string) error {
+	files, size, err := listTree(dir)
 	if err != nil {
-		return nil, fmt.Errorf("read %s: %w", name, err)
+		return err
 	}
-	defer func() { err = errors.Join(err, f.Close()) }()
-	b, err = io.ReadAll(io.LimitReader(f, maxSmallFile+1))
-	if err != nil {
-		return nil, fmt.Errorf("read %s: %w", name, err)
+	if size > maxBytes {
+		return fmt.Errorf("%w: its files have %d bytes, at most %d are read", ErrTooLarge, size, int64(maxBytes))
 	}
-	if len(b) > maxSmallFile {
-		return nil, fmt.Errorf("%w: %s is larger than %d bytes", ErrTampered, name, maxSmallFile)
+	var errs []error
+	exists := map[string]bool{}
+	for _, p := range files {
+		exists[p] = true
+		if _, ok := m[p]; !ok && !slices.Contains(except, p) {
+			errs = append(errs, fmt.Errorf("%w: %s is not in the manifest", ErrTampered, p))
+		}
 	}
-	return b, nil
+	for _, p := range slices.Sorted(maps.Keys(m)) {
+		if !exists[p] {
+			errs = append(errs, fmt.Errorf("%w: %s is missing", ErrIncomplete, p))
+			continue
+		}
+		sum, err := hashFile(dir, p)
+		switch {
+		case err != nil:
+			errs = append(errs, fmt.Errorf("%w: %s: %w", ErrTampered, p, err))
+		case sum != m[p]:
+			errs = append(errs, fmt.Errorf("%w: %s has another digest than in the manifest", ErrTampered, p))
+		}
+	}
+	return errors.Join(errs...)
 }

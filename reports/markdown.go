@@ -8,9 +8,10 @@ import (
 	"github.com/unibus/unibus/reports/text"
 )
 
-// indexMarkdown is the index as Markdown, for places that show no HTML page, such as the summary of
+// IndexSummary is the index as Markdown, for places that show no HTML page, such as the summary of
 // a CI job. The verdict comes first, and claims are listed only if they do not hold.
-func indexMarkdown(p indexPage) []byte {
+func IndexSummary(x Index) []byte {
+	p := newIndexPage(x)
 	var b strings.Builder
 	title := "Chaos run"
 	if p.Build.Kind != "" {
@@ -32,7 +33,7 @@ func indexMarkdown(p indexPage) []byte {
 		b.WriteString(markdownDiagnosis(d))
 	}
 	for _, s := range p.NotExamined {
-		_, _ = fmt.Fprintf(&b, "%s%s\n\n", notExaminedLabel, markdownText(s))
+		_, _ = fmt.Fprintf(&b, "%s%s\n\n", NotExaminedLabel, markdownText(s))
 	}
 	b.WriteString("| | Scenario | Result |\n|---|---|---|\n")
 	for _, r := range slices.Concat(p.Rows, p.Controls) {
@@ -44,8 +45,8 @@ func indexMarkdown(p indexPage) []byte {
 }
 
 func markdownDiagnosis(d diagnosisView) string {
-	s := fmt.Sprintf("### %s %s\n\n", d.Word, markdownText(d.title()))
-	for _, f := range d.fields(shownEvidence) {
+	s := fmt.Sprintf("### %s %s\n\n", d.Word, markdownText(diagnosisTitle(d.Diagnosis)))
+	for _, f := range diagnosisFields(d.Diagnosis, ShownEvidence) {
 		s += fmt.Sprintf("- **%s:** %s\n", f.label, markdownText(f.text))
 	}
 	return s + "\n"

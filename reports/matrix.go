@@ -135,6 +135,6 @@ func (c *matrixCell) fill(p Proof) {
 	c.Word, c.Class = p.Status.Word(), statusClass(p.Status)
 	c.Highlights, c.Failed, c.NotExamined = highlightsOf(p), p.Failed(), p.Evidence.NotExamined
 	if p.Status != StatusPass {
-		c.Why = p.reason()
+		c.Why = p.Reason()
 	}
 }

@@ -55,12 +55,12 @@ type pageRecord struct {
 
 // encodeMoments packs the data for a page: raw deflate in base64 without characters that HTML
 // escapes.
-func encodeMoments(s *Sealed, diagnoses []Diagnosis) (string, error) {
-	m := moments{AllOps: len(s.History.Ops), Ops: []pageOp{}, Lines: []pageLine{}}
-	m.addTraffic(s.History, diagnoses)
-	m.addOps(s.History.Ops)
+func encodeMoments(p Proof, h *history.History, logs Logs) (string, error) {
+	m := moments{AllOps: len(h.Ops), Ops: []pageOp{}, Lines: []pageLine{}}
+	m.addTraffic(h, append(p.Failures(), p.Warnings()...))
+	m.addOps(h.Ops)
 	slices.SortStableFunc(m.Ops, func(a, b pageOp) int { return cmp.Compare(a[1].(float64), b[1].(float64)) })
-	for _, e := range timeline(s.History) {
+	for _, e := range timeline(h) {
 		if e.Kind == "health" || e.Kind == "conn" || e.Kind == "phase" && strings.HasPrefix(e.Name, "mark ") {
 			continue // the chart has them, or they repeat a mark
 		}
@@ -68,7 +68,11 @@ func encodeMoments(s *Sealed, diagnoses []Diagnosis) (string, error) {
 			strings.Join(e.Nodes, " "), e.Detail}, " ")), " ")
 		m.Lines = append(m.Lines, pageLine{millisOf(e.at), "run", text})
 	}
-	if err := m.addLogs(s); err != nil {
+	began := h.Start
+	if began.IsZero() {
+		began = p.Evidence.Started
+	}
+	if err := m.addLogs(logs, began); err != nil {
 		return "", err
 	}
 	slices.SortStableFunc(m.Lines, func(a, b pageLine) int { return cmp.Compare(a[0].(int64), b[0].(int64)) })
@@ -133,29 +137,19 @@ func (m *moments) addTraffic(h *history.History, diagnoses []Diagnosis) {
 }
 
 // addLogs adds the log files. The application's lines have their times only in its traffic.
-func (m *moments) addLogs(s *Sealed) error {
-	var names []string
-	for name := range s.manifest {
-		inTraffic := m.AllTraffic > 0 && strings.HasPrefix(name, logDir+"/application")
-		if strings.HasPrefix(name, logDir+"/") && !inTraffic {
-			names = append(names, name)
-		}
-	}
-	slices.Sort(names)
-	began := s.History.Start
-	if began.IsZero() {
-		began = s.Evidence.Started
-	}
+func (m *moments) addLogs(logs Logs, began time.Time) error {
+	names := slices.DeleteFunc(slices.Clone(logs.Files), func(name string) bool {
+		return m.AllTraffic > 0 && strings.HasPrefix(logSource(name), "application")
+	})
 	for _, name := range names {
-		lines, cut, err := readLog(s.dir, name, maxPageLogs/int64(len(names)))
+		lines, cut, err := readLog(logs.Bundle, name, maxPageLogs/int64(len(names)))
 		if err != nil {
 			return err
 		}
 		if cut {
 			m.CutLogs = append(m.CutLogs, name)
 		}
-		source := strings.TrimSuffix(strings.TrimPrefix(name, logDir+"/"), path.Ext(name))
-		source = strings.TrimSuffix(source, "/daemon")
+		source := logSource(name)
 		at := int64(0)
 		for line := range strings.Lines(lines) {
 			if t, rest, ok := logTime(strings.TrimRight(line, "\r\n")); ok {
@@ -169,8 +163,14 @@ func (m *moments) addLogs(s *Sealed) error {
 	return nil
 }
 
+// logSource returns what wrote a log file, such as "n1" for "logs/n1/daemon.log".
+func logSource(name string) string {
+	_, source, _ := strings.Cut(name, "/")
+	return strings.TrimSuffix(strings.TrimSuffix(source, path.Ext(name)), "/daemon")
+}
+
 func readLog(dir, name string, limit int64) (text string, cut bool, err error) {
-	f, err := openIn(dir, name)
+	f, err := OpenIn(dir, name)
 	if err != nil {
 		return "", false, fmt.Errorf("read %s: %w", name, err)
 	}

@@ -10,6 +10,7 @@ import (
 
 	"github.com/unibus/unibus/reports"
 	"github.com/unibus/unibus/reports/history"
+	"github.com/unibus/unibus/reports/internal/sample"
 )
 
 const phone, desktop = 390, 1280
@@ -18,14 +19,14 @@ const phone, desktop = 390, 1280
 func writePages(t *testing.T) string {
 	out := t.ArtifactDir()
 	write := func(h *history.History, ev reports.Evidence) {
-		sealIn(t, filepath.Join(out, ev.Scenario), h, ev)
-		finish(t, filepath.Join(out, ev.Scenario))
+		sample.SealIn(t, filepath.Join(out, ev.Scenario), h, ev)
+		sample.Finish(t, filepath.Join(out, ev.Scenario))
 	}
-	write(shopHistory(), sampleEvidence("shop", intact(), audit("app-claim")))
-	write(smallHistory(), sampleEvidence("cold-start", intact()))
-	h, ev := smallHistory(), sampleEvidence("long")
+	write(shopHistory(), sample.Evidence("shop", sample.Intact(), audit("app-claim")))
+	write(sample.SmallHistory(), sample.Evidence("cold-start", sample.Intact()))
+	h, ev := sample.SmallHistory(), sample.Evidence("long")
 	for i := range 100 {
-		good, bad := intact(), tooSlow()
+		good, bad := sample.Intact(), tooSlow()
 		good.ID, bad.ID = fmt.Sprint("good-", i), fmt.Sprint("bad-", i)
 		ev.Claims = append(ev.Claims, good, bad)
 		ev.NotExamined = append(ev.NotExamined, fmt.Sprint(strings.Repeat("W", 50), i))
@@ -56,8 +57,8 @@ func TestPagesInChromium(t *testing.T) {
 	})
 
 	t.Run("faults and gaps are on the first screen", func(t *testing.T) {
-		dir := seal(t, sampleHistory(7), sampleEvidence("node-kill", intact()))
-		finish(t, dir)
+		dir := sample.Seal(t, sample.History(7), sample.Evidence("node-kill", sample.Intact()))
+		sample.Finish(t, dir)
 		for _, width := range []int{phone, desktop} {
 			b.open(t, dir+"/report.html", width)
 			for _, labels := range []string{"text.o-kill", "text.o-gap"} {

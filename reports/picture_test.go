@@ -11,7 +11,7 @@ import (
 	"testing"
 
 	"github.com/unibus/unibus/reports"
-	"github.com/unibus/unibus/reports/history"
+	"github.com/unibus/unibus/reports/internal/sample"
 )
 
 var exampleFrom = flag.String("example", "", "draw example.svg from the bundle at this absolute path")
@@ -20,13 +20,13 @@ var exampleFrom = flag.String("example", "", "draw example.svg from the bundle a
 func TestExamplePicture(t *testing.T) {
 	dir := *exampleFrom
 	if dir == "" {
-		dir = seal(t, sampleHistory(7), sampleEvidence("node-kill", intact()))
-		finish(t, dir)
+		dir = sample.Seal(t, sample.History(7), sample.Evidence("node-kill", sample.Intact()))
+		sample.Finish(t, dir)
 	}
 	v, err := reports.Verify(dir)
 	must(t, err)
 	picture := regexp.MustCompile(`(?s)<svg class="overview" width="100%" height="(\d+)".*?</svg>`).
-		FindStringSubmatch(drawn(t, *v.Proof, v.Sealed.History))
+		FindStringSubmatch(sample.Drawn(t, *v.Proof, v.Sealed.History))
 	if picture == nil {
 		t.Fatal("the report has no overview")
 	}
@@ -43,18 +43,5 @@ func TestExamplePicture(t *testing.T) {
 	must(t, xml.Unmarshal(file, new(struct{})))
 	if *exampleFrom != "" {
 		must(t, os.WriteFile("example.svg", file, 0o644))
-	}
-}
-
-func TestLostRaceIsDrawnAsNoFailure(t *testing.T) {
-	h := &history.History{}
-	for _, code := range []string{"conflict", "conflict", "unavailable"} {
-		h.Ops = append(h.Ops, history.Op{Kind: history.Update, Invoke: 1, Complete: 9, Outcome: history.Failed, Err: code})
-	}
-	page := drawn(t, reports.Proof{}, h)
-	for _, want := range []string{"acked 0, and 2 refused as expected", "failed 1:"} {
-		if !strings.Contains(page, want) {
-			t.Errorf("the report does not say %q", want)
-		}
 	}
 }

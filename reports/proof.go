@@ -24,6 +24,7 @@ package reports
 import (
 	"encoding/json"
 	"fmt"
+	"strings"
 	"time"
 
 	"github.com/unibus/unibus/reports/check"
@@ -129,7 +130,7 @@ type Evidence struct {
 	// inconclusive if a loss in one would not have shown, unless Unjudged names it.
 	EachObject bool     `json:"each_object,omitempty"`
 	Unjudged   []string `json:"unjudged,omitempty"`
-	// Rules is the revision of the rules by which configurations excuse missing messages, see [Verify].
+	// Rules is the revision of the rules by which configurations excuse missing messages.
 	Rules int `json:"rules,omitempty"`
 	// Repeats is the evidence digest of the inconclusive run that this one repeats, see [Proof.Replaces].
 	Repeats string `json:"repeats,omitempty"`
@@ -219,3 +220,26 @@ func (e *StatusError) Unwrap() error { return e.Err }
 func (s Status) Errorf(format string, args ...any) error {
 	return &StatusError{s, fmt.Errorf(format, args...)}
 }
+
+// Codes of results that no checker has produced.
+const (
+	CodeCrashed   = "checker-crashed"   // the checker panicked
+	CodeRejected  = "checker-rejected"  // no such checker, or parameters that it does not have
+	CodeNotFinite = "figure-not-finite" // a figure was infinite or not a number
+	CodeNotJudged = "not-judged"        // the scenario did not run
+)
+
+// Word is the status as reports show it.
+func (s Status) Word() string { return strings.ToUpper(strings.ReplaceAll(string(s), "-", " ")) }
+
+const appPrefix = "app-"
+
+// AboutApp reports whether the claim is about the user's application. Reports list such claims first.
+func (c Claim) AboutApp() bool { return strings.HasPrefix(c.ID, appPrefix) }
+
+// WithoutWorkaround is the prefix of [Evidence.Doc] for a scenario that disables one of the daemon's workarounds. Such
+// a scenario is meant to fail, so its failure does not count against the binary.
+const WithoutWorkaround = "without the workaround "
+
+// IsMeasured reports whether the claim's figures are those of steps, whose names tell a reader little.
+func (r ClaimResult) IsMeasured() bool { return r.Claim.Spec.Checker == check.Measured{}.Name() }

@@ -21,13 +21,6 @@ const (
 	maxZstdWindow   = 32 << 20  // memory of the decoder
 )
 
-// ErrTooLarge is wrapped when a bundle has more than a reader accepts, or its record unpacks to
-// more.
-var ErrTooLarge = errors.New("the bundle is too large")
-
-// ErrFormat is wrapped for a file that another version of the program wrote.
-var ErrFormat = errors.New("the bundle has the format of another version of chaos")
-
 // decodeFile decodes one of the bundle's JSON files strictly, after a look at its format.
 func decodeFile(name, format string, b []byte, into any) error {
 	var head struct {
@@ -49,7 +42,7 @@ func decodeFile(name, format string, b []byte, into any) error {
 
 // readEvidence decodes evidence.json and returns its digest too.
 func readEvidence(dir string) (ev Evidence, digest string, err error) {
-	b, err := readSmall(dir, EvidenceFile)
+	b, err := ReadSmall(dir, EvidenceFile)
 	if err != nil {
 		return ev, "", err
 	}
@@ -59,15 +52,21 @@ func readEvidence(dir string) (ev Evidence, digest string, err error) {
 	return f.current(), hex.EncodeToString(s[:]), err
 }
 
-// ReadProof decodes proof.json and believes it. Use [Verify] for a bundle that you did not write.
+// ReadProof decodes proof.json and believes it. Use package verify for a bundle that you did not write.
 func ReadProof(dir string) (Proof, error) {
 	f, err := readProofFile(dir)
 	return f.current(), err
 }
 
+// ReadEvidence decodes evidence.json without comparing its digest.
+func ReadEvidence(dir string) (Evidence, error) {
+	ev, _, err := readEvidence(dir)
+	return ev, err
+}
+
 func readProofFile(dir string) (proofFile, error) {
 	var f proofFile
-	b, err := readSmall(dir, ProofFile)
+	b, err := ReadSmall(dir, ProofFile)
 	if err == nil {
 		err = decodeFile(ProofFile, ProofFormat, b, &f)
 	}
@@ -93,7 +92,7 @@ func ReadHistory(dir string) (*history.History, error) {
 
 // readHistory decodes the record and returns the digest of the file as it was read.
 func readHistory(dir string, limit int64) (h *history.History, digest string, err error) {
-	f, err := openIn(dir, HistoryFile)
+	f, err := OpenIn(dir, HistoryFile)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, "", fmt.Errorf("%w: %s is missing", ErrIncomplete, HistoryFile)
 	}

@@ -4,8 +4,8 @@ import (
 	"encoding/json"
 	"slices"
 
-	"github.com/unibus/unibus/reports/bundle"
 	"github.com/unibus/unibus/reports/check"
+	"github.com/unibus/unibus/reports/history"
 	"github.com/unibus/unibus/reports/internal/ledger"
 )
 
@@ -24,7 +24,7 @@ type revision struct {
 	checkers []check.Checker
 	changed  string // describes the change; only for documentation
 	// appliesTo narrows the revision to some claims of its checkers; nil means all.
-	appliesTo func(Claim, *Sealed) bool
+	appliesTo func(Claim, *history.History) bool
 }
 
 // revisions is in ascending order. To correct a rule or a tolerance, add a row with the next number.
@@ -105,49 +105,29 @@ var revisions = []revision{{
 	appliesTo: mayExcuseRemovals,
 }}
 
-// rulesRevision is the value of [Evidence.Rules] that this version writes.
-var rulesRevision = revisions[len(revisions)-1].number
+// RulesRevision is the value of [Evidence.Rules] that this version writes.
+var RulesRevision = revisions[len(revisions)-1].number
 
 // mayExcuseRemovals reports whether c's checker may accept a missing message as legitimately removed. It is false only
 // for the accounting of a stream that must keep every message, where a loss fails under every revision.
-func mayExcuseRemovals(c Claim, bundle *Sealed) bool {
+func mayExcuseRemovals(c Claim, h *history.History) bool {
 	var accounting check.StreamAccounting
 	if c.Spec.Checker != accounting.Name() {
 		return true
 	}
 	_ = json.Unmarshal(c.Spec.Params, &accounting) // the checker has already validated the parameters
-	stream := ledger.New(bundle.History).Streams[accounting.Target]
+	stream := ledger.New(h).Streams[accounting.Target]
 	// Without AsConfigured, the claim requires every message whatever the stream's limits and retention.
 	return accounting.AsConfigured && stream != nil && stream.MayRemoveMessages()
 }
 
-// rulesChangedFor reports whether the rules of a claim have changed since its bundle was written.
-func rulesChangedFor(c Claim, bundle *Sealed) bool {
+// RulesChangedFor reports whether the rules of a claim have changed since its bundle was written.
+func RulesChangedFor(c Claim, ev Evidence, h *history.History) bool {
 	judgesClaim := func(checker check.Checker) bool { return checker.Name() == c.Spec.Checker }
 	return slices.ContainsFunc(revisions, func(r revision) bool {
-		if r.number <= bundle.Evidence.Rules || !slices.ContainsFunc(r.checkers, judgesClaim) {
+		if r.number <= ev.Rules || !slices.ContainsFunc(r.checkers, judgesClaim) {
 			return false
 		}
-		return r.appliesTo == nil || r.appliesTo(c, bundle)
+		return r.appliesTo == nil || r.appliesTo(c, h)
 	})
-}
-
-// onlyRulesDiffer reports whether the stored and the recomputed proof disagree, and revisions of the rules explain
-// every disagreement.
-func onlyRulesDiffer(stored, recomputed Proof, bundle *Sealed) (explained bool) {
-	for i := range min(len(stored.Claims), len(recomputed.Claims)) {
-		if verdictOf(stored.Claims[i]) == verdictOf(recomputed.Claims[i]) {
-			continue
-		}
-		if !rulesChangedFor(recomputed.Claims[i].Claim, bundle) {
-			return false
-		}
-		explained = true
-	}
-	// The status can differ although every verdict agrees. With EachObject, a self-test plants a loss in a copy of the
-	// history for each stream and consumer, and the run is inconclusive if a checker misses one. A revised rule may
-	// now detect it.
-	wasUnjudged := bundle.Evidence.EachObject && stored.Status == StatusInconclusive && recomputed.Status == StatusPass
-	return explained ||
-		wasUnjudged && slices.ContainsFunc(bundle.Evidence.Claims, func(c Claim) bool { return rulesChangedFor(c, bundle) })
 }

@@ -21,7 +21,7 @@ func TestOnlyRevisedRulesKeepARecordedVerdict(t *testing.T) {
 		"a checker that is left": {check.KVDurable{Target: "S"}, `{"max_bytes":100}`, 0, false},
 		"an application":         {check.Application{}, `{}`, 1, true},
 		"a rule revised twice":   {check.Retention{}, `{}`, 2, true},
-		"today's rules":          {intact, `{"max_bytes":100}`, rulesRevision, false},
+		"today's rules":          {intact, `{"max_bytes":100}`, RulesRevision, false},
 	} {
 		s := &Sealed{Evidence: Evidence{Rules: c.rules}, History: &history.History{Events: []history.Event{
 			history.MetadataEvent("first", history.Metadata{Target: "S", Config: c.config, Use: &history.Use{Name: "S"}})}}}
@@ -34,18 +34,10 @@ func TestOnlyRevisedRulesKeepARecordedVerdict(t *testing.T) {
 	}
 }
 
-func TestRevisionsAreNumberedAndExplained(t *testing.T) {
-	for i, r := range revisions {
-		if r.number != i+1 || len(r.checkers) == 0 || r.changed == "" {
-			t.Errorf("row %d needs that number, its checkers and what changed: %+v", i+1, r)
-		}
-	}
-}
-
 func TestARunThatEarlierRulesLeftUnjudgedStaysValid(t *testing.T) {
 	claims := []Claim{{Spec: check.Of(check.ConsumerDelivery{})}}
 	old := &Sealed{Evidence: Evidence{EachObject: true, Claims: claims, Rules: 6}}
-	today := &Sealed{Evidence: Evidence{EachObject: true, Claims: claims, Rules: rulesRevision}}
+	today := &Sealed{Evidence: Evidence{EachObject: true, Claims: claims, Rules: RulesRevision}}
 	unjudged, passed := Proof{Status: StatusInconclusive}, Proof{Status: StatusPass}
 	if !onlyRulesDiffer(unjudged, passed, old) {
 		t.Error("the old bundle is invalid")

@@ -115,7 +115,7 @@ func runNumbers(out string) (numbers []int, _ error) {
 
 // read loads r's record. It rejects scenario names that are not plain folder names, because they are used as paths.
 func (r *Run) read() error {
-	text, err := readSmall(r.Dir(), runFile)
+	text, err := ReadSmall(r.Dir(), runFile)
 	if err != nil {
 		return err
 	}
@@ -140,7 +140,7 @@ func (r Run) write() error {
 	if err := os.MkdirAll(r.Dir(), 0o755); err != nil {
 		return err
 	}
-	return writeJSON(filepath.Join(r.Dir(), runFile), runRecord{runFormat, r, r.result})
+	return WriteJSON(filepath.Join(r.Dir(), runFile), runRecord{runFormat, r, r.result})
 }
 
 // Dir returns the folder that holds the run's record, and its bundles that later runs have replaced.
@@ -154,7 +154,7 @@ func (r Run) Bundles() (dirs []string) {
 		if r.owns(name) {
 			dir = filepath.Join(r.out, name)
 		}
-		if hasProof(dir) {
+		if HasProof(dir) {
 			dirs = append(dirs, dir)
 		}
 	}
@@ -165,7 +165,7 @@ func (r Run) Bundles() (dirs []string) {
 func (r Run) owns(name string) bool {
 	scenario := strings.TrimSuffix(name, StalledSuffix)
 	return slices.Contains(r.Scenarios, scenario) && !slices.Contains(r.laterScenarios, scenario) &&
-		!exists(filepath.Join(r.Dir(), name))
+		!Exists(filepath.Join(r.Dir(), name))
 }
 
 // folderNames returns the sorted folder names that the scenarios' bundles can have. An attempt that stalled and was
@@ -176,20 +176,6 @@ func folderNames(scenarios ...string) (names []string) {
 	}
 	slices.Sort(names)
 	return slices.Compact(names)
-}
-
-// hasProof reports whether a proof was written for the bundle in dir. It stays true if the bundle is damaged
-// afterwards, so that [Verify] still sees the bundle and reports the damage.
-func hasProof(dir string) bool {
-	if m, err := readManifest(dir); err == nil {
-		return m[ProofFile] != "" // the manifest maps each of the bundle's files to its digest
-	}
-	return exists(filepath.Join(dir, ProofFile))
-}
-
-func exists(path string) bool {
-	_, err := os.Lstat(path)
-	return err == nil
 }
 
 // newestBundles lists the bundles of the newest run in out, or all bundles if the folder has no run records.
@@ -203,3 +189,6 @@ func newestBundles(out string) ([]string, error) {
 	}
 	return runs[0].Bundles(), nil
 }
+
+// StalledSuffix is appended to the folder name of an attempt that was rerun. The rerun gets the scenario's plain name.
+const StalledSuffix = ".stalled"

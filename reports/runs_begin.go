@@ -127,7 +127,7 @@ func moveBundlesToRuns(out string, runs []Run, scenarios []string) (notes []stri
 			notes = append(notes, fmt.Sprintf("moved %s of an earlier run to %s", text.Plural(len(names), "bundle"), r.Dir()))
 		}
 		newest := i == 0
-		if newest && exists(filepath.Join(out, suiteLog)) { // Ginkgo's files belong to the newest run
+		if newest && Exists(filepath.Join(out, suiteLog)) { // Ginkgo's files belong to the newest run
 			names = append(names, suiteFiles...)
 		}
 		archived := r.result.Summary != ""
@@ -144,10 +144,10 @@ func moveBundlesToRuns(out string, runs []Run, scenarios []string) (notes []stri
 // removeIndex deletes the previous run's index. If the new run is killed, that index would otherwise be taken for its
 // result.
 func removeIndex(out string) error {
-	if !exists(filepath.Join(out, IndexJSON)) {
+	if !Exists(filepath.Join(out, IndexJSON)) {
 		return nil
 	}
-	return removeFiles(out, IndexHTML, IndexMarkdown, IndexJSON)
+	return RemoveFiles(out, IndexHTML, IndexMarkdown, IndexJSON)
 }
 
 // moveAll moves the named entries between two folders, skipping those that do not exist.
@@ -163,17 +163,16 @@ func moveAll(names []string, from, to string) error {
 // archive stores the run's result in its record, and writes an index page into the run's folder.
 func (r Run) archive() error {
 	x := newIndex(r.Dir(), r.Info, r.Bundles())
-	r.result = runResult{x.Summary, worstStatus(x.proofs())}
+	r.result = runResult{x.Summary, WorstStatus(x.Proofs())}
 	// An inconclusive scenario that nevertheless shows a failure of the build counts as a failure.
-	if slices.ContainsFunc(x.proofs(), Proof.Accuses) {
+	if slices.ContainsFunc(x.Proofs(), Proof.Accuses) {
 		r.result.Status = StatusFail
 	}
-	page, err := newIndexPage(x)
+	page, err := ArchivedIndexPage(x)
 	if err != nil {
 		return err
 	}
-	page.Earlier = true
-	return errors.Join(page.write(r.Dir()), r.write())
+	return errors.Join(WriteFile(filepath.Join(r.Dir(), IndexHTML), page), r.write())
 }
 
 // adoptUnrecorded creates run records for the top-level bundles that no record accounts for, such as the bundles of a
@@ -208,7 +207,7 @@ func reconstructRuns(out string, needed []string) ([]Run, error) {
 	}
 	byID := map[string]Run{}
 	for _, dir := range dirs {
-		ev, _, evidenceErr := readEvidence(dir)
+		ev, evidenceErr := ReadEvidence(dir)
 		name := filepath.Base(dir)
 		runID := ev.Plan.Run
 		namedAfterScenario := slices.Contains(folderNames(ev.Scenario), name)

@@ -3,9 +3,6 @@ package reports
 import (
 	"errors"
 	"fmt"
-	"maps"
-	"os"
-	"path/filepath"
 	"slices"
 	"strings"
 )
@@ -75,8 +72,7 @@ func (r Run) superseded(runs []Run) bool {
 func (r Run) size() (bytes int64) {
 	dirs, _ := Bundles(r.Dir())
 	for _, dir := range dirs {
-		_, size, _ := listTree(dir)
-		bytes += size
+		bytes += Size(dir)
 	}
 	return bytes
 }
@@ -86,7 +82,7 @@ func (r Run) size() (bytes int64) {
 func (r Run) remove(runs []Run) error {
 	dirs, err := Bundles(r.Dir())
 	for _, dir := range dirs {
-		err = errors.Join(err, removeBundle(dir))
+		err = errors.Join(err, RemoveBundle(dir))
 	}
 	switch {
 	case err != nil:
@@ -94,41 +90,6 @@ func (r Run) remove(runs []Run) error {
 	case !r.superseded(runs):
 		return r.archive() // rewrites the record and the index page, without the deleted bundles
 	}
-	defer removeEmpty(r.Dir())
-	return removeFiles(r.Dir(), slices.Concat(suiteFiles, []string{IndexHTML, runFile})...)
-}
-
-// removeBundle deletes the files in a bundle's manifest, and the standard bundle files. An unsealed bundle has no
-// manifest, so its logs stay: they cannot be told from a user's files.
-func removeBundle(dir string) error {
-	defer removeEmpty(dir)
-	m, _ := readManifest(dir)
-	return removeFiles(dir, slices.Concat(slices.Collect(maps.Keys(m)), judgementFiles,
-		[]string{HistoryFile, EventsFile, EvidenceFile, AttestationFile, ManifestFile})...)
-}
-
-// removeFiles deletes the named files in dir. It ignores missing files, and does not follow links out of dir.
-func removeFiles(dir string, names ...string) error {
-	root, err := os.OpenRoot(dir)
-	if err != nil {
-		return err
-	}
-	defer func() { _ = root.Close() }() // nothing was written
-	for _, name := range names {
-		if err := root.Remove(filepath.FromSlash(name)); err != nil && !os.IsNotExist(err) {
-			return err
-		}
-	}
-	return nil
-}
-
-// removeEmpty removes dir and its subfolders, except those that contain files.
-func removeEmpty(dir string) {
-	entries, _ := os.ReadDir(dir)
-	for _, e := range entries {
-		if e.IsDir() {
-			removeEmpty(filepath.Join(dir, e.Name()))
-		}
-	}
-	_ = os.Remove(dir) // fails if dir is not empty
+	defer RemoveEmpty(r.Dir())
+	return RemoveFiles(r.Dir(), slices.Concat(suiteFiles, []string{IndexHTML, runFile})...)
 }

@@ -2,12 +2,9 @@ package reports
 
 import (
 	"fmt"
-	"io/fs"
 	"os"
 	"path/filepath"
 	"slices"
-
-	"github.com/unibus/unibus/reports/check"
 )
 
 // This file prepares an output folder for resuming a run. The top level of that folder has a bundle, a directory of
@@ -36,7 +33,7 @@ func (r Run) Reopen() (pending []string, _ error) {
 		if err := r.moveUnlessFinal(dir); err != nil {
 			return nil, fmt.Errorf("resume %s: %w", name, err)
 		}
-		if !exists(dir) {
+		if !Exists(dir) {
 			pending = append(pending, name)
 		}
 	}
@@ -66,18 +63,18 @@ func (r *Run) moveToTop() error {
 
 // moveUnlessFinal moves the bundle in dir away, unless its verdict is final.
 func (r Run) moveUnlessFinal(dir string) error {
-	if !exists(dir) {
+	if !Exists(dir) {
 		return nil
 	}
-	if !exists(filepath.Join(dir, ManifestFile)) && !hasProof(dir) { // killed before it was sealed
+	if !IsSealed(dir) { // killed before it was sealed
 		return r.keepAttempt(dir)
 	}
 	switch p, err := finalProof(dir); {
 	case err != nil:
 		return err
-	case p.unfinished():
+	case p.Unfinished():
 		return r.keepAttempt(dir)
-	case p.mayRerun():
+	case p.MayRerun():
 		return os.Rename(dir, dir+StalledSuffix)
 	}
 	return nil
@@ -86,16 +83,14 @@ func (r Run) moveUnlessFinal(dir string) error {
 // finalProof returns the proof of a sealed bundle. If the run was killed after sealing, finalProof first checks the
 // claims and writes the proof, because the evidence may show a failure.
 func finalProof(dir string) (Proof, error) {
-	if hasProof(dir) {
+	if HasProof(dir) {
 		return ReadProof(dir)
 	}
 	sealed, err := Open(dir)
 	if err != nil {
 		return Proof{}, err
 	}
-	// Remove the half-written files that the killed run left.
-	partial, _ := fs.Glob(os.DirFS(dir), partialFiles) // the pattern is well-formed
-	if err := removeFiles(dir, partial...); err != nil {
+	if err := RemovePartial(dir); err != nil {
 		return Proof{}, err
 	}
 	return sealed.Finish()
@@ -104,7 +99,7 @@ func finalProof(dir string) (Proof, error) {
 // keepAttempt moves an unfinished attempt into the run's folder, under an unused name.
 func (r Run) keepAttempt(dir string) error {
 	for n := 1; ; n++ {
-		if to := filepath.Join(r.Dir(), fmt.Sprint(filepath.Base(dir), unfinishedInfix, n)); !exists(to) {
+		if to := filepath.Join(r.Dir(), fmt.Sprint(filepath.Base(dir), unfinishedInfix, n)); !Exists(to) {
 			return os.Rename(dir, to)
 		}
 	}
@@ -114,33 +109,9 @@ func (r Run) keepAttempt(dir string) error {
 func (r Run) Resumable() bool {
 	final := 0
 	for _, dir := range r.Bundles() {
-		if p, err := ReadProof(dir); err == nil && !p.unfinished() && !p.mayRerun() {
+		if p, err := ReadProof(dir); err == nil && !p.Unfinished() && !p.MayRerun() {
 			final++
 		}
 	}
 	return r.Request != nil && final < len(r.Scenarios) // Request has the options with which to resume
-}
-
-// unfinished reports whether the scenario could not run, or was interrupted before it showed a failure.
-func (p Proof) unfinished() bool {
-	return p.Status == StatusNotRun || p.Evidence.Interrupted && !p.Accuses()
-}
-
-// mayRerun reports whether a rerun may replace p: p is an inconclusive first attempt that shows no failure.
-func (p Proof) mayRerun() bool {
-	// Evidence.Repeats is set if p is itself a rerun.
-	return p.Status == StatusInconclusive && p.Evidence.Repeats == "" && !p.Accuses()
-}
-
-// Accuses reports whether the proof shows a failure of the build, even if its status is not [StatusFail].
-//
-// A harness error makes a proof inconclusive, because it can explain an outage, or replicas that had no time to catch
-// up. It cannot explain a crash, data loss or a wrong answer, so those still count against the build.
-func (p Proof) Accuses() bool {
-	return p.Status == StatusFail || slices.ContainsFunc(p.Claims, func(r ClaimResult) bool {
-		comparedTooSoon := r.Claim.Spec.Checker == check.ReplicaAgreement{}.Name() && p.endedEarly()
-		// Lower is graver: crashes, lost or altered data and wrong answers rank below HarmOutage, and all else does
-		// not.
-		return harmOf(r) < check.HarmOutage && !comparedTooSoon
-	})
 }

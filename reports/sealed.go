@@ -1,10 +1,9 @@
 package reports
 
 import (
-	"crypto/sha256"
+	"encoding/json"
 	"errors"
 	"fmt"
-	"os"
 	"path/filepath"
 
 	"github.com/unibus/unibus/reports/history"
@@ -16,26 +15,32 @@ type Sealed struct {
 	History  *history.History // empty where the scenario did not run, or its record is damaged
 
 	dir      string
-	manifest manifest
+	manifest Manifest
 }
 
 // Open reads a sealed bundle. Evidence or history that differ from the manifest are an error.
 func Open(dir string) (*Sealed, error) {
-	m, err := readManifest(dir)
+	m, err := ReadManifest(dir)
 	if err != nil {
 		return nil, fmt.Errorf("open bundle: %w", err)
 	}
-	return openWith(dir, m)
+	return OpenWith(dir, m)
 }
 
-// openWith is Open with a manifest that was read before.
-func openWith(dir string, m manifest) (*Sealed, error) {
+// OpenWith is Open with a manifest that was read before.
+func OpenWith(dir string, m Manifest) (*Sealed, error) {
 	s := &Sealed{dir: dir, manifest: m, History: &history.History{}}
 	if err := s.read(); err != nil {
 		return nil, fmt.Errorf("open bundle: %w", err)
 	}
 	return s, nil
 }
+
+// Dir is the bundle's folder.
+func (s *Sealed) Dir() string { return s.dir }
+
+// EvidenceDigest is the value of [Proof.EvidenceDigest] for this bundle.
+func (s *Sealed) EvidenceDigest() string { return s.manifest.EvidenceDigest() }
 
 func (s *Sealed) read() error {
 	ev, sum, err := readEvidence(s.dir)
@@ -81,15 +86,15 @@ func (s *Sealed) Finish() (Proof, error) {
 }
 
 func (s *Sealed) write(p Proof) error {
-	proof, err1 := encodeJSON(p.file())
-	html, err2 := reportHTML(p, s)
-	junit, err3 := junitXML(p)
+	proof, err1 := EncodeJSON(proofFileOf(p))
+	html, err2 := s.Report(p)
+	junit, err3 := JUnitXML(p)
 	if err := errors.Join(err1, err2, err3); err != nil {
 		return err
 	}
 	m := s.manifest.evidence()
 	for name, content := range map[string][]byte{ProofFile: proof, ReportFile: html, JUnitFile: junit} {
-		if err := writeFile(filepath.Join(s.dir, name), content); err != nil {
+		if err := WriteFile(filepath.Join(s.dir, name), content); err != nil {
 			return fmt.Errorf("write %s: %w", name, err)
 		}
 		var err error
@@ -101,57 +106,28 @@ func (s *Sealed) write(p Proof) error {
 	return m.write(s.dir)
 }
 
-// Rerender draws report.html of a finished bundle again and returns its path. Everything else in
-// the bundle must verify. No verdict changes. Where another report would void the bundle's
-// signature, it is written beside the bundle, as DIR.report.html.
-func Rerender(dir string) (string, error) {
-	at, err := rerender(dir)
+// Judge runs the checkers and their self-tests. The result follows from the evidence alone: the
+// same bundle gives the same proof, byte for byte.
+func (s *Sealed) Judge() (Proof, error) {
+	p, err := JudgeRun(s.Evidence, s.History)
 	if err != nil {
-		return "", fmt.Errorf("draw report: %w", err)
+		return Proof{}, fmt.Errorf("judge bundle: %w", err)
 	}
-	return at, nil
+	p.EvidenceDigest = s.EvidenceDigest()
+	// What a reader decodes later must equal what is compared and drawn now.
+	b, err := json.Marshal(p)
+	if err == nil {
+		p, err = decodeProof(b)
+	}
+	if err != nil {
+		return Proof{}, fmt.Errorf("judge bundle: %w", err)
+	}
+	return p, nil
 }
 
-func rerender(dir string) (string, error) {
-	m, err := readManifest(dir)
-	if err != nil {
-		return "", err
-	}
-	rest := m.without(ReportFile)
-	if err := errors.Join(required(m), compareFiles(dir, rest, ReportFile)); err != nil {
-		return "", err
-	}
-	v, err := rejudge(dir, m)
-	if err != nil {
-		return "", err
-	}
-	html, err := reportHTML(v.proof, v.sealed)
-	if err != nil {
-		return "", err
-	}
-	_, err = ReadAttestation(dir)
-	if errors.Is(err, ErrUnsigned) || fmt.Sprintf("%x", sha256.Sum256(html)) == m[ReportFile] {
-		return filepath.Join(dir, ReportFile), replaceReport(dir, rest, html)
-	}
-	if dir, err = filepath.Abs(dir); err != nil {
-		return "", err
-	}
-	beside := dir + "." + ReportFile
-	return beside, writeFile(beside, html)
-}
-
-// replaceReport writes the report, and a manifest of it and the rest.
-func replaceReport(dir string, rest manifest, html []byte) (err error) {
-	at := filepath.Join(dir, ReportFile)
-	// writeFile would replace a link, but the manifest can only hold plain files.
-	if st, err := os.Lstat(at); err == nil && !st.Mode().IsRegular() {
-		return fmt.Errorf("%w: %s is not a plain file", ErrTampered, ReportFile)
-	}
-	if err := writeFile(at, html); err != nil {
-		return err
-	}
-	if rest[ReportFile], err = hashFile(dir, ReportFile); err != nil {
-		return err
-	}
-	return rest.write(dir)
+// JudgeBy is Judge with other claims than those in the evidence.
+func (s *Sealed) JudgeBy(claims []Claim) (Proof, error) {
+	other := *s
+	other.Evidence.Claims = claims
+	return other.Judge()
 }

@@ -1,12 +1,9 @@
 package reports
 
 import (
-	"fmt"
 	"slices"
 
 	"github.com/unibus/unibus/reports/check"
-	"github.com/unibus/unibus/reports/history"
-	"github.com/unibus/unibus/reports/text"
 )
 
 // A stall is a period in which the test machine's CPU or disk did not respond in time. A timing claim that is missed
@@ -16,10 +13,8 @@ import (
 // A Proof is the stored outcome of a run, with a result for each claim (a checked statement about the run). A
 // self-test plants an error in the history, which a checker must then detect.
 
-// StalledSuffix is appended to the folder name of an attempt that was rerun. The rerun gets the scenario's plain name.
-const StalledSuffix = ".stalled"
-
-func (r ClaimResult) stalled() bool { return r.Result.Code == check.CodeStalled }
+// Stalled reports whether the claim has no verdict because the machine stalled.
+func (r ClaimResult) Stalled() bool { return r.Result.Code == check.CodeStalled }
 
 // lacksFinalRead reports whether the claim lacks a usable final read of the data, which would have revealed a loss.
 func (r ClaimResult) lacksFinalRead() bool {
@@ -43,9 +38,9 @@ func (p Proof) Stalled() bool {
 		unexplainedEnd := r.Claim.Spec.Checker == check.Preconditions{}.Name() && r.Result.Code == check.CodeNoMark
 		switch {
 		case r.Satisfied || r.Claim.Information:
-		case r.stalled():
+		case r.Stalled():
 			stalled = true
-		case unexplainedEnd || r.lacksFinalRead() || !p.cutOff(r):
+		case unexplainedEnd || r.lacksFinalRead() || !p.CutOff(r):
 			return false
 		}
 	}
@@ -57,26 +52,29 @@ func (p Proof) Stalled() bool {
 func (p Proof) Replaces(first Proof) bool {
 	// Repeats is the evidence digest of the attempt that a rerun replaces.
 	return p.Evidence.Repeats != "" && p.Evidence.Repeats == first.EvidenceDigest &&
-		p.Evidence.Scenario == first.Evidence.Scenario && first.mayRerun()
+		p.Evidence.Scenario == first.Evidence.Scenario && first.MayRerun()
 }
 
-// stallsText summarizes the stalls in h. It returns "" if stalls were not measured.
-func stallsText(h *history.History) string {
-	s, measured := h.Stalls()
-	if !measured {
-		return ""
-	}
-	sum := func(stalls [][2]int64) string {
-		if len(stalls) == 0 {
-			return "none"
-		}
-		var longest int64
-		for _, x := range stalls {
-			longest = max(longest, x[1]-x[0])
-		}
-		// Within adds up the stalled time. The CPU field only carries the list, which may be of disk stalls.
-		total := history.Stalls{CPU: stalls}.Within(0, h.End())
-		return fmt.Sprintf("%s in all, the longest %s", text.Duration(total), text.Duration(longest))
-	}
-	return "CPU: " + sum(s.CPU) + "; disk: " + sum(s.Disk)
+// Unfinished reports whether the scenario could not run, or was interrupted before it showed a failure.
+func (p Proof) Unfinished() bool {
+	return p.Status == StatusNotRun || p.Evidence.Interrupted && !p.Accuses()
+}
+
+// MayRerun reports whether a rerun may replace p: p is an inconclusive first attempt that shows no failure.
+func (p Proof) MayRerun() bool {
+	// Evidence.Repeats is set if p is itself a rerun.
+	return p.Status == StatusInconclusive && p.Evidence.Repeats == "" && !p.Accuses()
+}
+
+// Accuses reports whether the proof shows a failure of the build, even if its status is not [StatusFail].
+//
+// A harness error makes a proof inconclusive, because it can explain an outage, or replicas that had no time to catch
+// up. It cannot explain a crash, data loss or a wrong answer, so those still count against the build.
+func (p Proof) Accuses() bool {
+	return p.Status == StatusFail || slices.ContainsFunc(p.Claims, func(r ClaimResult) bool {
+		comparedTooSoon := r.Claim.Spec.Checker == check.ReplicaAgreement{}.Name() && p.EndedEarly()
+		// Lower is graver: crashes, lost or altered data and wrong answers rank below HarmOutage, and all else does
+		// not.
+		return r.Harm() < check.HarmOutage && !comparedTooSoon
+	})
 }

@@ -7,45 +7,18 @@ import (
 	"strings"
 
 	"github.com/unibus/unibus/reports/check"
-	"github.com/unibus/unibus/reports/history"
 	"github.com/unibus/unibus/reports/text"
 )
 
-// How package engine records that a step has failed.
-const (
-	stoppedNote   = "scenario stopped early"
-	stoppedPrefix = "the cluster did not do what the next step needs: "
-	errorNote     = "harness error" // its detail begins with the step
-)
-
-// stopReason is the sentence for [Proof.Stopped]. An error of a step that the evidence does not
-// list as the harness's is the cluster's too: it followed the exit of a server.
-func stopReason(h *history.History, harnessErrors []string) string {
-	step := ""
-	aboutStep := func(err string) bool { return strings.HasPrefix(err, step+": ") }
-	for _, e := range h.Events {
-		why, ofStep := strings.CutPrefix(e.Detail, step+": ")
-		switch {
-		case e.Kind == "phase":
-			step = e.Name
-		case e.Kind != "note":
-		case e.Name == stoppedNote, e.Name == errorNote && ofStep && !slices.ContainsFunc(harnessErrors, aboutStep):
-			why = strings.ReplaceAll(strings.Replace(why, stoppedPrefix, "", 1), "\n", ": ")
-			return fmt.Sprintf("The run stopped early at the step %q: %s", step, text.Sentence(why))
-		}
-	}
-	return ""
-}
-
-// endedEarly reports whether steps were left out, because of the cluster or of the harness.
-func (p Proof) endedEarly() bool {
+// EndedEarly reports whether steps were left out, because of the cluster or of the harness.
+func (p Proof) EndedEarly() bool {
 	return p.Stopped != "" || len(p.Evidence.Errors) > 0 &&
 		slices.ContainsFunc(p.Claims, func(r ClaimResult) bool { return r.Result.Code == check.CodeNoMark })
 }
 
-// cutOff reports whether a claim has no verdict only because the run ended early.
-func (p Proof) cutOff(r ClaimResult) bool {
-	if r.Result.Verdict != check.Inconclusive || r.stalled() {
+// CutOff reports whether a claim has no verdict only because the run ended early.
+func (p Proof) CutOff(r ClaimResult) bool {
+	if r.Result.Verdict != check.Inconclusive || r.Stalled() {
 		return false
 	}
 	switch r.Result.Code {
@@ -53,14 +26,14 @@ func (p Proof) cutOff(r ClaimResult) bool {
 		check.CodeSearchTimeout, check.CodeUnreadable: // a longer run would not have helped
 		return false
 	}
-	return p.endedEarly()
+	return p.EndedEarly()
 }
 
-// shown returns the claims that reports list one by one, the gravest first, and the ids of those
+// Shown returns the claims that reports list one by one, the gravest first, and the ids of those
 // that they fold into one line.
-func (p Proof) shown() (listed []ClaimResult, folded []string) {
-	for _, r := range p.gravestFirst() {
-		if p.cutOff(r) {
+func (p Proof) Shown() (listed []ClaimResult, folded []string) {
+	for _, r := range p.GravestFirst() {
+		if p.CutOff(r) {
 			folded = append(folded, r.Claim.ID)
 		} else {
 			listed = append(listed, r)
@@ -69,8 +42,8 @@ func (p Proof) shown() (listed []ClaimResult, folded []string) {
 	return listed, folded
 }
 
-// foldedText is the one line for the claims that an early end left without a verdict.
-func foldedText(ids []string) string {
+// FoldedText is the one line for the claims that an early end left without a verdict.
+func FoldedText(ids []string) string {
 	if len(ids) == 0 {
 		return ""
 	}
@@ -80,9 +53,9 @@ func foldedText(ids []string) string {
 // refusedPrefix begins what package faults records for an operator action that the server refused.
 const refusedPrefix = "refused: "
 
-// blame is the sentence for an error of the run. A refused action is the plan's mistake, not the
+// Blame is the sentence for an error of the run. A refused action is the plan's mistake, not the
 // harness's.
-func (p Proof) blame(err string) string {
+func (p Proof) Blame(err string) string {
 	return cmp.Or(p.refusal(err), "The harness failed: "+text.Sentence(err))
 }
 
@@ -96,7 +69,7 @@ func (p Proof) refusal(err string) string {
 	return ""
 }
 
-// harnessErrors are the errors of the run that are no refused actions.
-func (p Proof) harnessErrors() []string {
+// HarnessErrors are the errors of the run that are no refused actions.
+func (p Proof) HarnessErrors() []string {
 	return slices.DeleteFunc(slices.Clone(p.Evidence.Errors), func(err string) bool { return p.refusal(err) != "" })
 }

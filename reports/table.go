@@ -136,17 +136,17 @@ func Summary(proofs []Proof) string {
 
 func scenarioRow(p Proof) row {
 	r := row{word: p.Status.Word(), tone: statusClass(p.Status), name: p.Evidence.Name()}
-	t := count(p)
-	r.extras = []string{fmt.Sprintf("%d of %d verified", t.verified, t.claims),
+	t := p.Tally()
+	r.extras = []string{fmt.Sprintf("%d of %d verified", t.Verified, t.Claims),
 		fmt.Sprintf("seed %d", p.Evidence.Seed), text.Thousands(p.Ops) + " ops"}
-	if t.expected > 0 {
-		r.extras = slices.Insert(r.extras, 1, text.Plural(t.expected, "expected failure"))
+	if t.Expected > 0 {
+		r.extras = slices.Insert(r.extras, 1, text.Plural(t.Expected, "expected failure"))
 	}
 	if p.Evidence.Repeats != "" {
 		r.extras = slices.Insert(r.extras, 1, "repeated")
 	}
 	if hasOwnReason(p) {
-		r.extras = []string{text.Ellipsis(p.reason(), maxQuoted)}
+		r.extras = []string{text.Ellipsis(p.Reason(), MaxQuoted)}
 	}
 	return r
 }
@@ -154,7 +154,7 @@ func scenarioRow(p Proof) row {
 // hasOwnReason reports whether the status has a reason that no claim shows.
 func hasOwnReason(p Proof) bool {
 	return p.Status == StatusNotRun || len(p.Evidence.Errors) > 0 || p.Stopped != "" ||
-		p.doubtful() && p.worstHarm() == harmNone
+		p.Doubtful() && p.WorstHarm() == HarmNone
 }
 
 // claimRows begins with the application, and then with the gravest claim. The claims that an early
@@ -163,8 +163,8 @@ func claimRows(p Proof, d Detail) (rows []row) {
 	if p.Evidence.NotRun != "" {
 		return nil
 	}
-	listed, folded := p.shown()
-	slices.SortStableFunc(listed, appFirst)
+	listed, folded := p.Shown()
+	slices.SortStableFunc(listed, AppFirst)
 	for _, r := range listed {
 		if d == Claims || !r.Satisfied || len(r.Result.Warnings) > 0 {
 			rows = append(rows, claimRow(r))
@@ -174,10 +174,10 @@ func claimRows(p Proof, d Detail) (rows []row) {
 		rows = append(rows, row{word: StatusInconclusive.Word(), tone: toneOpen,
 			name: "(" + text.Plural(len(folded), "claim") + ")", lines: []string{"not checked: the run stopped early"}})
 	}
-	if t := count(p); t.corrupted > 0 && d == Claims {
+	if t := p.Tally(); t.Corrupted > 0 && d == Claims {
 		r := row{word: "PASS", tone: toneGood, name: "(self-test)",
-			lines: []string{fmt.Sprintf("%d of %d corruptions detected", t.detected, t.corrupted)}}
-		if t.detected < t.corrupted {
+			lines: []string{fmt.Sprintf("%d of %d corruptions detected", t.Detected, t.Corrupted)}}
+		if t.Detected < t.Corrupted {
 			r.word, r.tone = "FAIL", toneBad
 		}
 		rows = append(rows, r)
@@ -191,7 +191,7 @@ func claimRow(c ClaimResult) row {
 	r := row{name: c.Claim.ID}
 	r.word, r.tone = verdictWord(c, false)
 	if c.Result.Verdict == check.Inconclusive {
-		r.lines = []string{text.JoinSome(": ", c.Result.Code, text.Ellipsis(c.Result.Reason, maxQuoted))}
+		r.lines = []string{text.JoinSome(": ", c.Result.Code, text.Ellipsis(c.Result.Reason, MaxQuoted))}
 		return r
 	}
 	if n := len(c.Result.Warnings); n > 0 {
@@ -204,10 +204,10 @@ func claimRow(c ClaimResult) row {
 	for _, t := range limits {
 		r.lines = append(r.lines, figureText(t.Figure)+" ("+t.Limit()+")")
 	}
-	if isMeasured(c) {
+	if c.IsMeasured() {
 		if len(limits) == 0 && !c.Satisfied { // no figure tells what failed
 			for _, w := range c.Result.Witnesses {
-				r.lines = append(r.lines, text.Ellipsis(text.OneLine(w.Text), maxQuoted))
+				r.lines = append(r.lines, text.Ellipsis(text.OneLine(w.Text), MaxQuoted))
 			}
 		}
 		if len(limits) == 0 || c.Result.Verdict == check.Fail {
@@ -223,9 +223,6 @@ func claimRow(c ClaimResult) row {
 	return r
 }
 
-// isMeasured reports whether the claim's figures are those of steps, whose names tell a reader little.
-func isMeasured(c ClaimResult) bool { return c.Claim.Spec.Checker == check.Measured{}.Name() }
-
 // thresholds are the bounds of a claim with a verdict, where their figures were measured. Of a
 // failed claim they are those that broke.
 func thresholds(c ClaimResult) []check.Threshold {
@@ -240,7 +237,7 @@ func thresholds(c ClaimResult) []check.Threshold {
 	all = slices.DeleteFunc(all, check.Threshold.Holds)
 	// A rule without a parameter broke. Every checker counts how often, under the name of the code.
 	name := strings.ReplaceAll(c.Result.Code, "-", "_")
-	if n, _ := c.Result.Figure(name); len(all) == 0 && n > 0 && !isMeasured(c) {
+	if n, _ := c.Result.Figure(name); len(all) == 0 && n > 0 && !c.IsMeasured() {
 		all = append(all, check.Threshold{Figure: check.Figure{Name: name, Value: n}, Bound: check.AtMost(name, 0)})
 	}
 	return all
@@ -253,7 +250,7 @@ func verdictWord(r ClaimResult, notRun bool) (word, tone string) {
 		return "NOT RUN", toneMuted
 	case r.Claim.NegativeControl() && r.Satisfied:
 		return "FAIL, expected", toneGood
-	case r.Claim.NegativeControl() && !r.stalled():
+	case r.Claim.NegativeControl() && !r.Stalled():
 		return "DID NOT FAIL", toneBad
 	case r.Satisfied:
 		return "PASS", toneGood

@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"io"
 	"os"
-	"slices"
 	"strings"
 
 	"github.com/unibus/unibus/reports/text"
@@ -62,26 +61,26 @@ func PrintHeadline(w io.Writer, proofs []Proof) error {
 
 func (s screen) headline(proofs []Proof) string {
 	var blocks []string
-	bad := notPassed(proofs)
+	bad := NotPassed(proofs)
 	for _, proof := range bad[:min(len(bad), maxProblems)] {
 		word := proof.Status.Word()
 		// lead is the reason for the status, and statusClass is its tone.
 		blocks = append(blocks,
-			s.colourWord(s.wrap("", word+" "+proof.Evidence.Name()+": "+proof.lead()), word, statusClass(proof.Status)))
+			s.colourWord(s.wrap("", word+" "+proof.Evidence.Name()+": "+lead(proof)), word, statusClass(proof.Status)))
 		failures := proof.Failures()
 		for _, diagnosis := range failures[:min(len(failures), max(1, maxProblems/len(bad)))] {
-			blocks = append(blocks, s.colourWord(diagnosis.formatBlock("", s.columns), diagnosis.Claim, toneBad))
+			blocks = append(blocks, s.colourWord(formatBlock(diagnosis, "", s.columns), diagnosis.Claim, toneBad))
 		}
 	}
 	if more := len(bad) - maxProblems; more > 0 {
 		blocks = append(blocks, text.Plural(more, "more scenario")+" did not pass.\n")
 	}
 	for _, diagnosis := range warningsOf(proofs) {
-		blocks = append(blocks, s.colourWord(diagnosis.formatBlock(warningWord+" ", s.columns), warningWord, toneOpen))
+		blocks = append(blocks, s.colourWord(formatBlock(diagnosis, warningWord+" ", s.columns), warningWord, toneOpen))
 	}
 	rest := ""
 	for _, what := range notExamined(proofs) {
-		rest += s.wrap(notExaminedLabel, what)
+		rest += s.wrap(NotExaminedLabel, what)
 	}
 	totals := highlightsOfAll(proofs)
 	// The lines are lost writes, messages that were removed as expected, and gaps and faults.
@@ -91,10 +90,4 @@ func (s screen) headline(proofs []Proof) string {
 		}
 	}
 	return strings.Join(append(blocks, rest), "\n")
-}
-
-// notPassed returns the proofs that failed or are inconclusive, most severe first.
-func notPassed(proofs []Proof) []Proof {
-	sorted := slices.SortedStableFunc(slices.Values(proofs), worseProof)
-	return slices.DeleteFunc(sorted, func(p Proof) bool { return !p.doubtful() })
 }

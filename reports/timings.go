@@ -33,7 +33,7 @@ func (p Proof) Timings() map[string]float64 {
 			seconds, ok := r.Result.Figure(t.figure)
 			start := t.what == firstStart || t.what == bootstrap
 			never := t.figure == "again_s" && seconds == 0 // it did not converge, or only once
-			if ok && !never && (!start || seconds > shortestTimed) {
+			if ok && !never && (!start || seconds > ShortestTimed) {
 				found[t.what] = max(found[t.what], seconds)
 			}
 		}

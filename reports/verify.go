@@ -2,27 +2,13 @@ package reports
 
 import (
 	"bytes"
-	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
-	"maps"
 	"os"
-	"path/filepath"
-	"slices"
 
 	"github.com/unibus/unibus/reports/check"
 	"github.com/unibus/unibus/reports/text"
-)
-
-// What can be wrong with a bundle, beside ErrFormat, ErrTooLarge and ErrTooSlow.
-var (
-	// ErrTampered: a file differs from the manifest, or does not belong into a bundle.
-	ErrTampered = errors.New("the bundle was changed")
-	// ErrIncomplete: a file is missing, or the bundle was never judged.
-	ErrIncomplete = errors.New("the bundle is incomplete")
-	// ErrDisagree: judging the evidence again gives another result than the proof says.
-	ErrDisagree = errors.New("the proof does not follow from its evidence")
 )
 
 // Verification is the result of Verify.
@@ -70,12 +56,12 @@ func verify(dir string, v *Verification) error {
 	if st, err := os.Stat(dir); err != nil || !st.IsDir() {
 		return fmt.Errorf("%w: there is no such folder", ErrIncomplete)
 	}
-	m, err := readManifest(dir)
+	m, err := ReadManifest(dir)
 	if err != nil {
 		return err
 	}
-	v.Files, v.Manifest = len(m), m.digest()
-	if err := errors.Join(required(m), compareFiles(dir, m)); err != nil {
+	v.Files, v.Manifest = len(m), m.Digest()
+	if err := errors.Join(m.CheckFinished(), m.CheckFiles(dir)); err != nil {
 		return err
 	}
 	j, err := rejudge(dir, m)
@@ -115,17 +101,16 @@ type judgement struct {
 
 // rejudge judges a bundle's evidence and compares the result with its proof.json. When they
 // disagree, both the judgement and an error are returned.
-func rejudge(dir string, m manifest) (*judgement, error) {
-	file, err := readProofFile(dir)
+func rejudge(dir string, m Manifest) (*judgement, error) {
+	said, renamed, err := ReadProofWithRenamedFields(dir)
 	if err != nil {
 		return nil, err
 	}
-	s, err := openWith(dir, m)
+	s, err := OpenWith(dir, m)
 	if err != nil {
 		return nil, err
 	}
-	said := file.current()
-	if want := cmp.Or(legacyFormats[s.Evidence.Format], ProofFormat); said.Format != want {
+	if want := ProofFormatFor(s.Evidence); said.Format != want {
 		return nil, fmt.Errorf("%w: %s is %q, and %s is %q", ErrTampered, ProofFile, said.Format, EvidenceFile,
 			s.Evidence.Format)
 	}
@@ -146,7 +131,11 @@ func rejudge(dir string, m manifest) (*judgement, error) {
 		}
 		return j, err
 	}
-	return j, file.compareAliases()
+	var c comparison
+	for _, f := range renamed {
+		c.differ(f.OldName, f.Old, f.Current)
+	}
+	return j, errors.Join(c.errs...)
 }
 
 // knowsCheckers returns an error if another version judged a claim that this one cannot judge.
@@ -159,51 +148,6 @@ func knowsCheckers(said, now Proof) error {
 		}
 	}
 	return nil
-}
-
-// required names the files that every finished bundle has.
-func required(m manifest) error {
-	var errs []error
-	for _, p := range append([]string{EvidenceFile}, judgementFiles...) {
-		if _, ok := m[p]; !ok {
-			errs = append(errs, fmt.Errorf("%w: the manifest has no %s", ErrIncomplete, p))
-		}
-	}
-	return errors.Join(errs...)
-}
-
-// compareFiles reports every file that is missing, extra or changed. Extra files named in except
-// are fine.
-func compareFiles(dir string, m manifest, except ...string) error {
-	files, size, err := listTree(dir)
-	if err != nil {
-		return err
-	}
-	if size > maxBytes {
-		return fmt.Errorf("%w: its files have %d bytes, at most %d are read", ErrTooLarge, size, int64(maxBytes))
-	}
-	var errs []error
-	exists := map[string]bool{}
-	for _, p := range files {
-		exists[p] = true
-		if _, ok := m[p]; !ok && !slices.Contains(except, p) {
-			errs = append(errs, fmt.Errorf("%w: %s is not in the manifest", ErrTampered, p))
-		}
-	}
-	for _, p := range slices.Sorted(maps.Keys(m)) {
-		if !exists[p] {
-			errs = append(errs, fmt.Errorf("%w: %s is missing", ErrIncomplete, p))
-			continue
-		}
-		sum, err := hashFile(dir, p)
-		switch {
-		case err != nil:
-			errs = append(errs, fmt.Errorf("%w: %s: %w", ErrTampered, p, err))
-		case sum != m[p]:
-			errs = append(errs, fmt.Errorf("%w: %s has another digest than in the manifest", ErrTampered, p))
-		}
-	}
-	return errors.Join(errs...)
 }
 
 // comparison collects differences between a proof and the evidence.
@@ -261,24 +205,24 @@ func verdictOf(r ClaimResult) claimVerdict {
 }
 
 // sameEvents compares events.jsonl with the history that it was derived from.
-func sameEvents(dir string, m manifest, s *Sealed) error {
+func sameEvents(dir string, m Manifest, s *Sealed) error {
 	if _, ok := m[EventsFile]; !ok {
 		return nil
 	}
-	return sameFile(dir, EventsFile, eventLines(s.History))
+	return sameFile(dir, EventsFile, EventLines(s.History))
 }
 
 // compareDrawn draws the files for people again, so that no report shows what the proof does not
 // say.
 func compareDrawn(j *judgement, v *Verification) error {
-	dir := j.sealed.dir
-	junit, err1 := junitXML(j.proof)
-	html, err2 := reportHTML(j.proof, j.sealed)
-	drawn, err3 := readSmall(dir, ReportFile)
+	dir := j.sealed.Dir()
+	junit, err1 := JUnitXML(j.proof)
+	html, err2 := j.sealed.Report(j.proof)
+	drawn, err3 := ReadSmall(dir, ReportFile)
 	if err := errors.Join(err1, err2, err3); err != nil {
 		return err
 	}
-	if !bytes.Contains(drawn, []byte(rendererTag())) {
+	if !bytes.Contains(drawn, []byte(RendererTag())) {
 		v.Notes = append(v.Notes, "another version of chaos drew "+ReportFile+"; it was not compared. `chaos report` "+
 			"draws it again")
 		return sameFile(dir, JUnitFile, junit)
@@ -287,7 +231,7 @@ func compareDrawn(j *judgement, v *Verification) error {
 }
 
 func sameFile(dir, name string, want []byte) error {
-	f, err := readSmall(dir, name)
+	f, err := ReadSmall(dir, name)
 	if err != nil {
 		return err
 	}
@@ -314,14 +258,4 @@ func problems(err error) []string {
 		out = append(out, problems(e)...)
 	}
 	return out
-}
-
-// IsBundle reports whether dir looks like a bundle, finished or not.
-func IsBundle(dir string) bool {
-	for _, f := range []string{ManifestFile, ProofFile, EvidenceFile, HistoryFile} {
-		if _, err := os.Lstat(filepath.Join(dir, f)); err == nil {
-			return true
-		}
-	}
-	return false
 }

@@ -58,7 +58,7 @@ func badInputs(t *testing.T) map[string]badInput {
 	write(t, "mine", foreign, "noop-faults", "thesis.tex")
 	write(t, "<html>", site, "index.html")
 	file := write(t, "", tmp, "file")
-	bundle := func(name string, damage ...string) string {
+	newBundle := func(name string, damage ...string) string {
 		dir := filepath.Join(tmp, name)
 		writeBundle(t, dir, false)
 		for _, f := range damage {
@@ -66,8 +66,8 @@ func badInputs(t *testing.T) map[string]badInput {
 		}
 		return dir
 	}
-	good, noProof, noHistory, noManifest := bundle("good"), bundle("p", reports.ProofFile),
-		bundle("h", reports.HistoryFile), bundle("m", reports.ManifestFile)
+	good, noProof, noHistory, noManifest := newBundle("good"), newBundle("p", reports.ProofFile),
+		newBundle("h", reports.HistoryFile), newBundle("m", reports.ManifestFile)
 	private := filepath.Join(tmp, "proof.key")
 	if said := inProcess(t, "keygen", private); said.code != exitOK {
 		t.Fatalf("keygen: %s", said.err)

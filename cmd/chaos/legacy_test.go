@@ -108,23 +108,23 @@ func TestStoredRunsOpen(t *testing.T) {
 	} {
 		t.Run(c.version, func(t *testing.T) {
 			run := storedRun(t, c.version)
-			key, bundle := filepath.Join(run, "key.pub"), filepath.Join(run, c.scenario)
+			key, bundleDir := filepath.Join(run, "key.pub"), filepath.Join(run, c.scenario)
 			today := policyFile(t, 2, "require: ["+c.scenario+"]")
 			proofCommand(t, c.unsigned, []string{"gate", "--policy", today, run}, "no claim no-unplanned-exit")
 			proofCommand(t, exitOK, []string{"gate", "--key", key, "--policy",
 				filepath.Join("testdata", c.version, "policy.yaml"), run}, "gate pass")
 
-			drawn := strings.TrimSpace(proofCommand(t, exitOK, []string{"report", bundle}))
+			drawn := strings.TrimSpace(proofCommand(t, exitOK, []string{"report", bundleDir}))
 			if page := fileText(t, drawn); !strings.Contains(page, "PASS") || filepath.Dir(drawn) != run {
 				t.Errorf("%s does not say PASS, or is not beside the signed bundle", drawn)
 			}
 			proofCommand(t, exitOK, []string{"verify", "--key", key, run}, ": pass.", c.verify)
 
-			noError(t, os.Remove(filepath.Join(bundle, reports.AttestationFile)))
-			proofCommand(t, exitOK, []string{"report", bundle}, filepath.Join(bundle, reports.ReportFile))
-			proofCommand(t, exitOK, []string{"verify", bundle})
-			noError(t, os.WriteFile(filepath.Join(bundle, reports.EventsFile), nil, 0o644))
-			proofCommand(t, exitUsage, []string{"verify", bundle}, "another digest")
+			noError(t, os.Remove(filepath.Join(bundleDir, reports.AttestationFile)))
+			proofCommand(t, exitOK, []string{"report", bundleDir}, filepath.Join(bundleDir, reports.ReportFile))
+			proofCommand(t, exitOK, []string{"verify", bundleDir})
+			noError(t, os.WriteFile(filepath.Join(bundleDir, reports.EventsFile), nil, 0o644))
+			proofCommand(t, exitUsage, []string{"verify", bundleDir}, "another digest")
 		})
 	}
 }
@@ -163,9 +163,9 @@ func TestStoredRunRecordsOpen(t *testing.T) {
 	}
 	scenario := []string{"dataplane-kill"}
 	for i, want := range []struct {
-		id, bundle, verdict string
-		seed                uint64
-		resumable           bool
+		id, bundleDir, verdict string
+		seed                   uint64
+		resumable              bool
 	}{
 		{"r20270104t082643-056112-19270", "dataplane-kill", ": pass.", 7, false},
 		{"r20270104t082632-065254-18018", ".runs/1/dataplane-kill", ": inconclusive.", 6, true},
@@ -181,19 +181,19 @@ func TestStoredRunRecordsOpen(t *testing.T) {
 		if !strings.HasSuffix(run.Resume, "RUN_ID="+want.id) || !bytes.Contains(run.Request, []byte(`"membershipd"`)) {
 			t.Errorf("run %s has the resume command %q, and the request %s", want.id, run.Resume, run.Request)
 		}
-		bundle := filepath.Join(out, want.bundle)
-		if !slices.Equal(run.Bundles(), []string{bundle}) {
-			t.Errorf("run %s has the bundles %q, want %s", want.id, run.Bundles(), bundle)
+		bundleDir := filepath.Join(out, want.bundleDir)
+		if !slices.Equal(run.Bundles(), []string{bundleDir}) {
+			t.Errorf("run %s has the bundles %q, want %s", want.id, run.Bundles(), bundleDir)
 		}
-		proofCommand(t, exitOK, []string{"verify", bundle}, want.verdict)
+		proofCommand(t, exitOK, []string{"verify", bundleDir}, want.verdict)
 	}
 }
 
 // TestStoredScriptBundleOpens reads the bundle of a script that publishes one message, and then wants two.
 func TestStoredScriptBundleOpens(t *testing.T) {
-	bundle := filepath.Join(storedRun(t, "77cd8d2a/script"), "jobs")
-	proofCommand(t, exitOK, []string{"verify", bundle}, ": fail.")
-	test, hasScript, err := export.ReadScript(bundle)
+	bundleDir := filepath.Join(storedRun(t, "77cd8d2a/script"), "jobs")
+	proofCommand(t, exitOK, []string{"verify", bundleDir}, ": fail.")
+	test, hasScript, err := export.ReadScript(bundleDir)
 	if err != nil || !hasScript {
 		t.Fatalf("has a script: %t, %v", hasScript, err)
 	}
@@ -218,9 +218,9 @@ func TestStoredJournalsOpen(t *testing.T) {
 		{"edd52e42/script", "GUFHK7DZ42HGJ27AFZ43BPMFVO", "jobs", "fail", ": fail."},
 	} {
 		out := storedRun(t, want.folder)
-		bundle := filepath.Join(out, want.scenario)
-		proofCommand(t, exitOK, []string{"verify", bundle}, want.verdict)
-		for _, wantDir := range []string{bundle, ""} {
+		bundleDir := filepath.Join(out, want.scenario)
+		proofCommand(t, exitOK, []string{"verify", bundleDir}, want.verdict)
+		for _, wantDir := range []string{bundleDir, ""} {
 			attempts, err := reports.Attempts(out)
 			if err != nil || len(attempts) != 1 {
 				t.Fatalf("%s has the attempts %+v, want one: %v", want.folder, attempts, err)
@@ -245,7 +245,7 @@ func TestStoredJournalsOpen(t *testing.T) {
 					t.Errorf("%s: %s is %s, want %s", want.folder, key, read[key], value)
 				}
 			}
-			noError(t, os.RemoveAll(bundle))
+			noError(t, os.RemoveAll(bundleDir))
 		}
 	}
 }
@@ -263,25 +263,25 @@ func TestStoredBinaryPayloadOpens(t *testing.T) {
 }
 
 // rewrite replaces words in all files of a bundle but its reports, and brings its digests up to date.
-func rewrite(t *testing.T, bundle string, oldNew ...string) {
+func rewrite(t *testing.T, bundleDir string, oldNew ...string) {
 	t.Helper()
 	files := []string{reports.EventsFile, reports.EvidenceFile, reports.HistoryFile, reports.JUnitFile,
 		reports.ProofFile, reports.ReportFile}
 	manifest := func(names []string) (lines []byte) {
 		for _, name := range names {
-			lines = fmt.Appendf(lines, "%x  %s\n", sha256.Sum256([]byte(fileText(t, bundle, name))), name)
+			lines = fmt.Appendf(lines, "%x  %s\n", sha256.Sum256([]byte(fileText(t, bundleDir, name))), name)
 		}
 		return lines
 	}
 	replace := func(name string, pairs ...string) {
-		text := strings.NewReplacer(pairs...).Replace(fileText(t, bundle, name))
-		noError(t, os.WriteFile(filepath.Join(bundle, name), []byte(text), 0o644))
+		text := strings.NewReplacer(pairs...).Replace(fileText(t, bundleDir, name))
+		noError(t, os.WriteFile(filepath.Join(bundleDir, name), []byte(text), 0o644))
 	}
 	digest := func() string { return fmt.Sprintf("%x", sha256.Sum256(manifest(files[:3]))) }
 	was := digest()
 	replace(reports.EvidenceFile, oldNew...)
 
-	z, err := zstd.NewReader(strings.NewReader(fileText(t, bundle, reports.HistoryFile)))
+	z, err := zstd.NewReader(strings.NewReader(fileText(t, bundleDir, reports.HistoryFile)))
 	noError(t, err)
 	defer z.Close()
 	record, err := io.ReadAll(z)
@@ -291,17 +291,17 @@ func rewrite(t *testing.T, bundle string, oldNew ...string) {
 	noError(t, err)
 	_, err = strings.NewReplacer(oldNew...).WriteString(w, string(record))
 	noError(t, errors.Join(err, w.Close()))
-	noError(t, os.WriteFile(filepath.Join(bundle, reports.HistoryFile), packed.Bytes(), 0o644))
+	noError(t, os.WriteFile(filepath.Join(bundleDir, reports.HistoryFile), packed.Bytes(), 0o644))
 
 	replace(reports.ProofFile, append(oldNew, was, digest())...)
-	noError(t, os.WriteFile(filepath.Join(bundle, reports.ManifestFile), manifest(files), 0o644))
+	noError(t, os.WriteFile(filepath.Join(bundleDir, reports.ManifestFile), manifest(files), 0o644))
 }
 
 func TestRecordedVerdictsNeedASignature(t *testing.T) {
 	run := storedRun(t, "5da7d72")
-	bundle, policy := filepath.Join(run, "foreign-data"), policyFile(t, 2, "require: [foreign-data]")
-	rewrite(t, bundle, `"checker": "availability"`, `"checker": "retired"`)
-	proofCommand(t, exitOK, []string{"verify", bundle}, "the verdicts of others-serve are the recorded ones")
+	bundleDir, policy := filepath.Join(run, "foreign-data"), policyFile(t, 2, "require: [foreign-data]")
+	rewrite(t, bundleDir, `"checker": "availability"`, `"checker": "retired"`)
+	proofCommand(t, exitOK, []string{"verify", bundleDir}, "the verdicts of others-serve are the recorded ones")
 	proofCommand(t, exitInconclusive, []string{"gate", "--policy", policy, run}, "only with a signature")
 	proofCommand(t, exitUsage, []string{"gate", "--key", filepath.Join(run, "key.pub"), "--policy", policy, run},
 		"signature is of another bundle")
@@ -310,7 +310,7 @@ func TestRecordedVerdictsNeedASignature(t *testing.T) {
 	if code, out := command(keygenCmd(), key); code != exitOK {
 		t.Fatal(out)
 	}
-	proofCommand(t, exitUsage, []string{"sign", "--key", key, bundle}, "cannot confirm the verdicts of others-serve")
+	proofCommand(t, exitUsage, []string{"sign", "--key", key, bundleDir}, "cannot confirm the verdicts of others-serve")
 }
 
 func TestEarlierFormatsAreStillChecked(t *testing.T) {
@@ -319,9 +319,9 @@ func TestEarlierFormatsAreStillChecked(t *testing.T) {
 		"verdict of claim intact": {`"seq":1,"value":"m1"`, `"seq":1,"value":"m2"`},
 		"evidence.json is":        {"unibus-proof/2", reports.ProofFormat},
 	} {
-		bundle := filepath.Join(storedRun(t, "a1f2d20"), "tiny")
-		rewrite(t, bundle, change...)
-		proofCommand(t, exitUsage, []string{"verify", bundle}, says)
+		bundleDir := filepath.Join(storedRun(t, "a1f2d20"), "tiny")
+		rewrite(t, bundleDir, change...)
+		proofCommand(t, exitUsage, []string{"verify", bundleDir}, says)
 	}
 	p, err := reports.ReadProof(filepath.Join(storedRun(t, "a1f2d20"), "tiny"))
 	noError(t, err)
@@ -363,14 +363,14 @@ func TestFirstPolicyFormatIsApplied(t *testing.T) {
 
 func TestFormerFieldsAreWritten(t *testing.T) {
 	out := t.TempDir()
-	bundle := filepath.Join(out, "one")
-	writeBundleOf(t, bundle, false, func(*reports.Evidence) {})
-	p, err := reports.ReadProof(bundle)
+	bundleDir := filepath.Join(out, "one")
+	writeBundleOf(t, bundleDir, false, func(*reports.Evidence) {})
+	p, err := reports.ReadProof(bundleDir)
 	noError(t, err)
 	ev := p.Evidence
 	noError(t, reports.WriteIndex(out, reports.RunInfo{ID: ev.Plan.Run, Missing: []string{"network"}}))
 	for document, fields := range map[string][]string{
-		fileText(t, bundle, reports.ProofFile): {`"controls":[{"name":`, `"fired":true`,
+		fileText(t, bundleDir, reports.ProofFile): {`"controls":[{"name":`, `"fired":true`,
 			`"run":"` + ev.Plan.Run + `","subject":{"kind":"membershipd"`},
 		fileText(t, out, reports.IndexJSON): {`"title":"one"`, `"left_out":["network"]`, `"planned":["one"]`},
 	} {
@@ -382,6 +382,6 @@ func TestFormerFieldsAreWritten(t *testing.T) {
 			}
 		}
 	}
-	rewrite(t, bundle, `"fired": true`, `"fired": false`)
-	proofCommand(t, exitUsage, []string{"verify", bundle}, "controls")
+	rewrite(t, bundleDir, `"fired": true`, `"fired": false`)
+	proofCommand(t, exitUsage, []string{"verify", bundleDir}, "controls")
 }

@@ -83,8 +83,8 @@ type signature struct {
 	KeyID string `json:"keyid,omitempty"` // a hint that this package ignores
 }
 
-// bundle is Sigstore's. A bare public key stands for the certificate and the log entry.
-type bundle struct {
+// sigstoreBundle is Sigstore's. A bare public key stands for the certificate and the log entry.
+type sigstoreBundle struct {
 	MediaType string `json:"mediaType"`
 	Material  struct {
 		PublicKey struct {
@@ -113,7 +113,7 @@ func Sign(s Statement, key ed25519.PrivateKey) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	b := bundle{MediaType: bundleType, Envelope: envelope{
+	b := sigstoreBundle{MediaType: bundleType, Envelope: envelope{
 		Payload: payload, PayloadType: payloadType, Signatures: []signature{{Sig: ed25519.Sign(key, pae(payload))}},
 	}}
 	b.Material.PublicKey.Hint = base64.StdEncoding.EncodeToString(id[:])
@@ -150,20 +150,20 @@ func Open(file []byte, trusted ...ed25519.PublicKey) (Statement, error) {
 	return s, nil
 }
 
-func decode(file []byte) (bundle, error) {
+func decode(file []byte) (sigstoreBundle, error) {
 	if len(file) > maxBundle {
-		return bundle{}, fmt.Errorf("%w: it is larger than %d bytes", ErrFormat, maxBundle)
+		return sigstoreBundle{}, fmt.Errorf("%w: it is larger than %d bytes", ErrFormat, maxBundle)
 	}
-	var b bundle
+	var b sigstoreBundle
 	if err := json.Unmarshal(file, &b); err != nil {
-		return bundle{}, fmt.Errorf("%w: %w", ErrFormat, err)
+		return sigstoreBundle{}, fmt.Errorf("%w: %w", ErrFormat, err)
 	}
 	switch {
 	case b.MediaType != bundleType:
-		return bundle{}, fmt.Errorf("%w: its media type is %q, this program reads %q", ErrFormat, b.MediaType,
+		return sigstoreBundle{}, fmt.Errorf("%w: its media type is %q, this program reads %q", ErrFormat, b.MediaType,
 			bundleType)
 	case b.Envelope.PayloadType != payloadType:
-		return bundle{}, fmt.Errorf("%w: its payload is %q, this program reads %q", ErrFormat, b.Envelope.PayloadType,
+		return sigstoreBundle{}, fmt.Errorf("%w: its payload is %q, this program reads %q", ErrFormat, b.Envelope.PayloadType,
 			payloadType)
 	}
 	return b, nil

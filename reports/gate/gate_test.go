@@ -65,7 +65,7 @@ func plan(scenarios ...string) reports.Plan { return reports.Plan{Run: "r", Scen
 const notRun = -1
 
 // bundle writes a finished bundle of ten acked publishes. The stream has lost some of them.
-func bundle(t testing.TB, out string, p reports.Plan, name string, lost int, change func(*reports.Evidence)) string {
+func testRun(t testing.TB, out string, p reports.Plan, name string, lost int, change func(*reports.Evidence)) string {
 	t.Helper()
 	dir := filepath.Join(out, name)
 	b, err := reports.Create(dir)
@@ -128,7 +128,7 @@ func decide(t testing.TB, policy string, dirs []string, keys ...ed25519.PublicKe
 func TestAttacks(t *testing.T) {
 	const need = "require: [a]\nallow_not_run: [lax]\n"
 	lossy := func(change func(*reports.Evidence)) func(testing.TB, string) {
-		return func(t testing.TB, out string) { bundle(t, out, plan("a"), "a", 2, change) }
+		return func(t testing.TB, out string) { testRun(t, out, plan("a"), "a", 2, change) }
 	}
 	for name, c := range map[string]struct {
 		build func(t testing.TB, out string)
@@ -143,45 +143,45 @@ func TestAttacks(t *testing.T) {
 			ev.Claims[0].Spec = check.Of(check.StreamAccounting{Target: "EMPTY"})
 		}), gate.Failed, "acked-missing"},
 		"the scenario is unknown": {func(t testing.TB, out string) {
-			bundle(t, out, plan("unknown"), "unknown", 0,
+			testRun(t, out, plan("unknown"), "unknown", 0,
 				func(ev *reports.Evidence) { ev.Family, ev.Claims = "a", claims() })
 		}, gate.BadProof, "no scenario unknown"},
 		"a harmless scenario poses as a required one": {func(t testing.TB, out string) {
-			bundle(t, out, plan("b"), "b", 0, func(ev *reports.Evidence) { ev.Family = "a" })
+			testRun(t, out, plan("b"), "b", 0, func(ev *reports.Evidence) { ev.Family = "a" })
 		}, gate.Inconclusive, "No scenario of that name"},
 		"the failed scenario is said not to have run": {lossy(func(ev *reports.Evidence) { ev.NotRun = "no Docker" }),
 			gate.BadProof, "but it contains a history"},
 		"the failed scenario is said not to have run, which is allowed": {func(t testing.TB, out string) {
-			bundle(t, out, plan("a", "lax"), "a", 0, nil)
-			bundle(t, out, plan("a", "lax"), "lax", 2, func(ev *reports.Evidence) { ev.NotRun = "no Docker" })
+			testRun(t, out, plan("a", "lax"), "a", 0, nil)
+			testRun(t, out, plan("a", "lax"), "lax", 2, func(ev *reports.Evidence) { ev.NotRun = "no Docker" })
 		}, gate.BadProof, "but it contains a history"},
-		"the failed bundle is removed": {func(t testing.TB, out string) { bundle(t, out, plan("a", "b"), "a", 0, nil) },
+		"the failed bundle is removed": {func(t testing.TB, out string) { testRun(t, out, plan("a", "b"), "a", 0, nil) },
 			gate.Inconclusive, "b\",\"outcome\":\"inconclusive\",\"reason\":\"The scenario was planned"},
 		"the failed bundle is removed from the plan too": {func(t testing.TB, out string) {
-			bundle(t, out, plan("a"), "a", 0, nil)
-			bundle(t, out, plan("a", "b", "c"), "c", 0, nil)
+			testRun(t, out, plan("a"), "a", 0, nil)
+			testRun(t, out, plan("a", "b", "c"), "c", 0, nil)
 		}, gate.BadProof, "its plan is"},
 		"the failed bundle is replaced by one of another run": {func(t testing.TB, out string) {
-			bundle(t, out, plan("a", "b"), "a", 0, nil)
-			bundle(t, out, reports.Plan{Run: "r2", Scenarios: []string{"a", "b"}}, "b", 0, nil)
+			testRun(t, out, plan("a", "b"), "a", 0, nil)
+			testRun(t, out, reports.Plan{Run: "r2", Scenarios: []string{"a", "b"}}, "b", 0, nil)
 		}, gate.BadProof, `its run is \"r2\"`},
 		"a second run of the scenario is added": {func(t testing.TB, out string) {
-			bundle(t, out, plan("a"), "a", 2, nil)
-			bundle(t, out, plan("a"), "a-2", 0, func(ev *reports.Evidence) { ev.Scenario, ev.Family = "a", "a" })
+			testRun(t, out, plan("a"), "a", 2, nil)
+			testRun(t, out, plan("a"), "a-2", 0, func(ev *reports.Evidence) { ev.Scenario, ev.Family = "a", "a" })
 		}, gate.BadProof, "there is another bundle of a"},
 		"another build was tested": {func(t testing.TB, out string) {
-			bundle(t, out, plan("a", "b"), "a", 0, nil)
-			bundle(t, out, plan("a", "b"), "b", 0, func(ev *reports.Evidence) { ev.Build.Digest = other })
+			testRun(t, out, plan("a", "b"), "a", 0, nil)
+			testRun(t, out, plan("a", "b"), "b", 0, func(ev *reports.Evidence) { ev.Build.Digest = other })
 		}, gate.BadProof, "its build under test is"},
 		"another harness judged": {func(t testing.TB, out string) {
-			bundle(t, out, plan("a", "b"), "a", 0, nil)
-			bundle(t, out, plan("a", "b"), "b", 0, func(ev *reports.Evidence) { ev.Harness.Digest = digest })
+			testRun(t, out, plan("a", "b"), "a", 0, nil)
+			testRun(t, out, plan("a", "b"), "b", 0, func(ev *reports.Evidence) { ev.Harness.Digest = digest })
 		}, gate.BadProof, "its harness is"},
 		"the bundle names no build": {func(t testing.TB, out string) {
-			bundle(t, out, plan("a"), "a", 0, func(ev *reports.Evidence) { ev.Build.Digest = "" })
+			testRun(t, out, plan("a"), "a", 0, func(ev *reports.Evidence) { ev.Build.Digest = "" })
 		}, gate.Inconclusive, "No bundle names the binary"},
 		"a file was changed": {func(t testing.TB, out string) {
-			must(t, os.WriteFile(filepath.Join(bundle(t, out, plan("a"), "a", 0, nil), "logs", "x"), nil, 0o644))
+			must(t, os.WriteFile(filepath.Join(testRun(t, out, plan("a"), "a", 0, nil), "logs", "x"), nil, 0o644))
 		}, gate.BadProof, "logs/x is not in the manifest"},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -202,7 +202,7 @@ func TestAttacks(t *testing.T) {
 func TestDecide(t *testing.T) {
 	const need = "require: [a]\n"
 	one := func(lost int, change func(*reports.Evidence)) func(testing.TB, string) {
-		return func(t testing.TB, out string) { bundle(t, out, plan("a"), "a", lost, change) }
+		return func(t testing.TB, out string) { testRun(t, out, plan("a"), "a", lost, change) }
 	}
 	good := one(0, nil)
 	for name, c := range map[string]struct {
@@ -216,25 +216,25 @@ func TestDecide(t *testing.T) {
 		"harness error": {need, one(0, func(ev *reports.Evidence) { ev.Errors = []string{"x"} }), gate.Inconclusive,
 			"The harness failed"},
 		"not planned": {"require: [a, b]\n", good, gate.Inconclusive, "No scenario of that name"},
-		"family": {need, func(t testing.TB, out string) { bundle(t, out, plan("a-1"), "a-1", 0, nil) },
+		"family": {need, func(t testing.TB, out string) { testRun(t, out, plan("a-1"), "a-1", 0, nil) },
 			gate.Passed, "verified"},
 		"planned and not required": {need, func(t testing.TB, out string) {
-			bundle(t, out, plan("a", "b"), "a", 0, nil)
-			bundle(t, out, plan("a", "b"), "b", 1, nil)
+			testRun(t, out, plan("a", "b"), "a", 0, nil)
+			testRun(t, out, plan("a", "b"), "b", 1, nil)
 		}, gate.Failed, "acked-missing"},
 		"not run, and allowed": {need + "allow_not_run: [b]\n", func(t testing.TB, out string) {
-			bundle(t, out, plan("a", "b-1"), "a", 0, nil)
-			bundle(t, out, plan("a", "b-1"), "b-1", notRun, nil)
+			testRun(t, out, plan("a", "b-1"), "a", 0, nil)
+			testRun(t, out, plan("a", "b-1"), "b-1", notRun, nil)
 		}, gate.Passed, "Not run"},
 		"negative control": {need, func(t testing.TB, out string) {
-			bundle(t, out, plan("a", "control"), "a", 0, nil)
-			bundle(t, out, plan("a", "control"), "control", 1, func(ev *reports.Evidence) {
+			testRun(t, out, plan("a", "control"), "a", 0, nil)
+			testRun(t, out, plan("a", "control"), "control", 1, func(ev *reports.Evidence) {
 				ev.Variant, ev.Build = "nats-server", reports.Build{Kind: "nats-server", Digest: other}
 			})
 		}, gate.Passed, "1 negative control failed as expected"},
 		"negative control passes": {need, func(t testing.TB, out string) {
-			bundle(t, out, plan("a", "control"), "a", 0, nil)
-			bundle(t, out, plan("a", "control"), "control", 0,
+			testRun(t, out, plan("a", "control"), "a", 0, nil)
+			testRun(t, out, plan("a", "control"), "control", 0,
 				func(ev *reports.Evidence) { ev.Variant = "nats-server" })
 		}, gate.Inconclusive, "cannot be trusted"},
 		"self-tests":         {need + "min_self_tests: 3\n", good, gate.Passed, "verified"},
@@ -261,8 +261,8 @@ func TestDecide(t *testing.T) {
 		"bound on no bundle": {need + "bounds: [{scenario: q, claim: x, figure: acked, max: 9}]\n", good,
 			gate.Inconclusive, "no valid bundle"},
 		"invalid beats fail": {need, func(t testing.TB, out string) {
-			bundle(t, out, plan("a", "b"), "a", 1, nil)
-			must(t, os.Remove(filepath.Join(bundle(t, out, plan("a", "b"), "b", 0, nil), "proof.json")))
+			testRun(t, out, plan("a", "b"), "a", 1, nil)
+			must(t, os.Remove(filepath.Join(testRun(t, out, plan("a", "b"), "b", 0, nil), "proof.json")))
 		}, gate.BadProof, "proof.json is missing"},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -289,7 +289,7 @@ func TestBaseline(t *testing.T) {
 	}
 	out := t.TempDir()
 	for _, name := range names {
-		dirs = append(dirs, bundle(t, out, plan(names...), name, 0, nil))
+		dirs = append(dirs, testRun(t, out, plan(names...), name, 0, nil))
 	}
 	for seconds, want := range map[float64]gate.Outcome{0.02: gate.Failed, 0.1: gate.Passed, 0: gate.Inconclusive} {
 		baseline := reports.Samples{}
@@ -308,7 +308,7 @@ func TestBaseline(t *testing.T) {
 // TestSignaturesAreCheckedFirst: with keys, an unsigned bundle is refused before any of it is
 // parsed.
 func TestSignaturesAreCheckedFirst(t *testing.T) {
-	dir := bundle(t, t.TempDir(), plan("a"), "a", 0, nil)
+	dir := testRun(t, t.TempDir(), plan("a"), "a", 0, nil)
 	_, public, err := attest.NewKey()
 	must(t, err)
 	key, err := attest.ParsePublic(public)
@@ -324,7 +324,7 @@ func TestNothingNeverPasses(t *testing.T) {
 	empty := gate.Gate{Catalogue: catalogue, Now: now}
 	for name, d := range map[string]gate.Decision{
 		"no bundles":     decide(t, "require: [a]\n", nil),
-		"no policy":      empty.Decide([]string{bundle(t, t.TempDir(), plan("a"), "a", 0, nil)}),
+		"no policy":      empty.Decide([]string{testRun(t, t.TempDir(), plan("a"), "a", 0, nil)}),
 		"missing folder": decide(t, "require: [a]\n", []string{filepath.Join(t.TempDir(), "x")}),
 	} {
 		if d.Outcome == gate.Passed || d.Exit == 0 {
@@ -341,8 +341,8 @@ func TestNothingNeverPasses(t *testing.T) {
 
 func TestExpand(t *testing.T) {
 	out := t.TempDir()
-	a := bundle(t, out, plan("a", "b"), "a", 0, nil)
-	b := bundle(t, out, plan("a", "b"), "b", 0, nil)
+	a := testRun(t, out, plan("a", "b"), "a", 0, nil)
+	b := testRun(t, out, plan("a", "b"), "b", 0, nil)
 	must(t, reports.WriteIndex(out, reports.RunInfo{}))
 	if got, err := gate.Expand([]string{out, a}); err != nil || fmt.Sprint(got) != fmt.Sprint([]string{a, b, a}) {
 		t.Errorf("got %v, %v", got, err)
@@ -417,7 +417,7 @@ func TestDefaultPolicy(t *testing.T) {
 	p, err := gate.Default()
 	must(t, err)
 	if d := (gate.Gate{Policy: p, Catalogue: catalogue,
-		Now: now}).Decide([]string{bundle(t, t.TempDir(), plan("a"), "a", 0, nil)}); d.Outcome != gate.Inconclusive {
+		Now: now}).Decide([]string{testRun(t, t.TempDir(), plan("a"), "a", 0, nil)}); d.Outcome != gate.Inconclusive {
 		t.Errorf("one scenario alone gives %s", d.Outcome)
 	}
 }
@@ -440,7 +440,7 @@ func FuzzPolicy(f *testing.F) {
 func TestPolicyTakesTheFormerIDOfAnApplicationsClaim(t *testing.T) {
 	named := claims()
 	named[0].ID, named[0].FormerID = "app-works-billing", "app-works-2"
-	dir := bundle(t, t.TempDir(), plan("a"), "a", 0, func(ev *reports.Evidence) { ev.Claims = named })
+	dir := testRun(t, t.TempDir(), plan("a"), "a", 0, func(ev *reports.Evidence) { ev.Claims = named })
 	for id, known := range map[string]bool{"app-works-billing": true, "app-works-2": true, "app-works": false} {
 		policy := parse(t, "require: [a]\nbounds: [{scenario: a, claim: "+id+", figure: acked, max: 10}]")
 		d := gate.Gate{Policy: policy, Now: now, Catalogue: func(reports.Evidence, *history.History) (gate.Expected, error) {
@@ -456,9 +456,9 @@ func TestARejectedRunIsOneFinding(t *testing.T) {
 	const need = "require: [a, b]\nmin_self_tests: 1\n"
 	out, p := t.TempDir(), plan("a", "b", "control")
 	dirs := []string{
-		bundle(t, out, p, "control", 1, func(ev *reports.Evidence) { ev.Variant = "nats-server" }),
-		bundle(t, out, p, "a", 0, func(ev *reports.Evidence) { ev.Started = started.Add(-time.Hour) }),
-		bundle(t, out, p, "b", 1, nil),
+		testRun(t, out, p, "control", 1, func(ev *reports.Evidence) { ev.Variant = "nats-server" }),
+		testRun(t, out, p, "a", 0, func(ev *reports.Evidence) { ev.Started = started.Add(-time.Hour) }),
+		testRun(t, out, p, "b", 1, nil),
 	}
 	for rule, says := range map[string]string{"build: " + other: "tested the binary", "max_age: 1m": "old",
 		"build_kind: nats-server": "tested membershipd", "allow_backends: [process]": "backend"} {

@@ -25,9 +25,9 @@ func TestRegressionsAreRequiredOfRunsThatHaveThem(t *testing.T) {
 	} {
 		out, p := t.TempDir(), plan(append([]string{"a"}, c.ran...)...)
 		p.Regressions = c.has
-		dirs := []string{bundle(t, out, p, "a", 0, nil)}
+		dirs := []string{testRun(t, out, p, "a", 0, nil)}
 		for _, scenario := range c.ran {
-			dirs = append(dirs, bundle(t, out, p, scenario, c.lost, nil))
+			dirs = append(dirs, testRun(t, out, p, scenario, c.lost, nil))
 		}
 		if d := decide(t, c.policy, dirs); d.Outcome != c.want {
 			t.Errorf("%s: %s, want %s: %v", name, d.Outcome, c.want, d.Findings)
@@ -55,7 +55,7 @@ func TestWhatARunLeftOut(t *testing.T) {
 	} {
 		p := plan("a")
 		p.Regressions, p.LeftOut = c.has, c.leftOut
-		d := decide(t, c.policy, []string{bundle(t, t.TempDir(), p, "a", 0, nil)})
+		d := decide(t, c.policy, []string{testRun(t, t.TempDir(), p, "a", 0, nil)})
 		if d.Outcome != c.want || !maps.Equal(d.NotTested, c.leftOut) {
 			t.Errorf("%s: want %s, got %+v", name, c.want, d)
 		}
@@ -79,7 +79,7 @@ func TestDefaultScenariosAreRequiredOfRunsThatListThem(t *testing.T) {
 	} {
 		out, p := t.TempDir(), plan("a", "b-1")
 		p.Defaults = strings.Fields(c.has)
-		d := decide(t, c.policy, []string{bundle(t, out, p, "a", 0, nil), bundle(t, out, p, "b-1", c.lost, nil)})
+		d := decide(t, c.policy, []string{testRun(t, out, p, "a", 0, nil), testRun(t, out, p, "b-1", c.lost, nil)})
 		if d.Outcome != c.want || (d.NotTested["b-1"] != "") != (c.lost == notRun) {
 			t.Errorf("%s: want %s, got %+v", name, c.want, d)
 		}

@@ -20,8 +20,8 @@ func TestAPolicyCanDemandARealUpgrade(t *testing.T) {
 		"not demanded":       {"", "", "", gate.Passed},
 	} {
 		out, p := t.TempDir(), plan("a", "b")
-		dirs := []string{bundle(t, out, p, "a", 0, nil),
-			bundle(t, out, p, "b", 0, func(ev *reports.Evidence) { ev.UpgradedFrom, ev.Variant = c.from, c.variant })}
+		dirs := []string{testRun(t, out, p, "a", 0, nil),
+			testRun(t, out, p, "b", 0, func(ev *reports.Evidence) { ev.UpgradedFrom, ev.Variant = c.from, c.variant })}
 		if d := decide(t, "require: [a]\n"+c.policy, dirs); d.Outcome != c.want {
 			t.Errorf("%s: %s, want %s: %v", name, d.Outcome, c.want, d.Findings)
 		}

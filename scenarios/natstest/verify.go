@@ -135,9 +135,9 @@ func (v *verdict) report(claim string, r check.Result, kind problem) {
 		failures, warnings = nil, append(failures, warnings...)
 	}
 	for _, d := range failures {
-		v.add(problem{text: d.String(), mayPass: kind.mayPass})
+		v.add(problem{text: reports.DiagnosisText(d), mayPass: kind.mayPass})
 	}
 	for _, d := range warnings {
-		v.add(problem{text: "WARNING " + d.String(), warning: true})
+		v.add(problem{text: "WARNING " + reports.DiagnosisText(d), warning: true})
 	}
 }

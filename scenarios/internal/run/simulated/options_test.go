@@ -182,8 +182,8 @@ func TestEveryOptionIsJudged(t *testing.T) {
 	for some := range slices.Chunk(all, streamsInARun) {
 		t.Run("", func(t *testing.T) {
 			t.Parallel()
-			proof, bundle := sim.play(t, fileOf(some), *drawnSeed)
-			h, err := reports.ReadHistory(bundle)
+			proof, bundleDir := sim.play(t, fileOf(some), *drawnSeed)
+			h, err := reports.ReadHistory(bundleDir)
 			must(t, err)
 			var held []check.Spec
 			for _, r := range proof.Claims {
@@ -194,7 +194,7 @@ func TestEveryOptionIsJudged(t *testing.T) {
 				}
 			}
 			if proof.Status != reports.StatusPass {
-				t.Errorf("%s: %.400s\n%s", proof.Status, proof.Why, bundle)
+				t.Errorf("%s: %.400s\n%s", proof.Status, proof.Why, bundleDir)
 			}
 			detected := map[string]bool{}
 			for _, o := range check.TestObjects(held, h) {

@@ -1,14 +1,12 @@
 package reports
 
 import (
-	"encoding/json"
 	"errors"
 	"fmt"
 	"slices"
 	"strings"
 	"time"
 
-	"github.com/unibus/unibus/reports/bundle"
 	"github.com/unibus/unibus/reports/check"
 	"github.com/unibus/unibus/reports/text"
 )
@@ -19,29 +17,10 @@ import (
 // claim. A different verdict is normally reported as unconfirmed. It is an error only if no version of the checkers
 // could have produced the recorded result.
 
-// legacyFormats maps each earlier format of evidence.json to the matching format of proof.json.
-var legacyFormats = map[string]string{"unibus-evidence/1": "unibus-proof/1", "unibus-evidence/2": "unibus-proof/2"}
-
-// Formats of the first release. Its files have only the old names of the fields that were later renamed.
-const (
-	firstEvidenceFormat = "unibus-evidence/1"
-	firstIndexFormat    = "unibus-index/1"
-)
-
-// canReadFormat reports whether this version, which writes the format current, can read a file in the format got.
-func canReadFormat(got, current string) bool {
-	for evidence, proof := range legacyFormats {
-		if got == evidence && current == EvidenceFormat || got == proof && current == ProofFormat {
-			return true
-		}
-	}
-	return got == current
-}
-
 // verifyLegacyProof verifies the stored proof of a bundle from an earlier version. The result keeps the recorded
 // verdicts, and lists the claims for which this version reaches a different verdict.
-func verifyLegacyProof(stored Proof, bundle *Sealed) (*judgement, error) {
-	if err := compareWithEvidence(stored, bundle); err != nil {
+func verifyLegacyProof(stored Proof, sealed *Sealed) (*judgement, error) {
+	if err := compareWithEvidence(stored, sealed); err != nil {
 		return nil, err
 	}
 	var (
@@ -49,40 +28,40 @@ func verifyLegacyProof(stored Proof, bundle *Sealed) (*judgement, error) {
 		unconfirmed   []string   // IDs of the claims for which this version reaches another verdict
 		disagreements []string   // a note for each of those claims
 	)
-	deadline := time.Now().Add(maxJudging)
+	deadline := time.Now().Add(MaxJudging)
 	for i, was := range stored.Claims {
 		if time.Now().After(deadline) {
 			return nil, ErrTooSlow
 		}
-		now := judgeClaim(bundle.Evidence.Claims[i], bundle.Evidence, bundle.History)
+		now := JudgeClaim(sealed.Evidence.Claims[i], sealed.Evidence, sealed.History)
 		name := "claim " + now.Claim.ID
 		c.differ(name, was.Claim, now.Claim)
 		switch {
 		case verdictOf(was) == verdictOf(now):
-		case impossibleInAnyVersion(was, now, bundle):
+		case impossibleInAnyVersion(was, now, sealed):
 			c.differ("verdict of "+name, verdictOf(was), verdictOf(now))
 		default:
 			unconfirmed = append(unconfirmed, now.Claim.ID)
 			disagreements = append(disagreements, fmt.Sprintf("%s is recorded as %s; this version says %s: %s", now.Claim.ID,
-				verdictWithCode(was.Result.Verdict, was.Result.Code),
-				verdictWithCode(now.Result.Verdict, now.Result.Code), text.Sentence(now.Result.Reason)))
+				VerdictWithCode(was.Result.Verdict, was.Result.Code),
+				VerdictWithCode(now.Result.Verdict, now.Result.Code), text.Sentence(now.Result.Reason)))
 		}
 	}
-	j := &judgement{sealed: bundle, proof: stored, legacy: true, recorded: unconfirmed}
+	j := &judgement{sealed: sealed, proof: stored, legacy: true, recorded: unconfirmed}
 	j.explainLegacy(unconfirmed, disagreements)
 	return j, errors.Join(c.errs...)
 }
 
 // compareWithEvidence checks the parts of a stored proof that do not depend on the version of the checkers.
-func compareWithEvidence(stored Proof, bundle *Sealed) error {
+func compareWithEvidence(stored Proof, sealed *Sealed) error {
 	var c comparison
-	c.differ("evidence", stored.Evidence, bundle.Evidence)
-	c.differ("digest of the evidence", stored.EvidenceDigest, bundle.manifest.evidence().digest())
-	c.differ("operations", stored.Ops, len(bundle.History.Ops))
-	c.differ("number of claims", len(stored.Claims), len(bundle.Evidence.Claims))
+	c.differ("evidence", stored.Evidence, sealed.Evidence)
+	c.differ("digest of the evidence", stored.EvidenceDigest, sealed.EvidenceDigest())
+	c.differ("operations", stored.Ops, len(sealed.History.Ops))
+	c.differ("number of claims", len(stored.Claims), len(sealed.Evidence.Claims))
 	// conclude derives the status from the recorded verdicts. The recorded status must match, except that a recorded
 	// failure may now count as inconclusive.
-	status, _ := conclude(stored)
+	status, _ := Conclude(stored)
 	failureIsNowInconclusive := stored.Status == StatusFail && status == StatusInconclusive
 	if !failureIsNowInconclusive {
 		c.differ("status", stored.Status, status)
@@ -92,7 +71,7 @@ func compareWithEvidence(stored Proof, bundle *Sealed) error {
 
 // impossibleInAnyVersion reports whether no change in the checkers can explain why the recorded result was differs
 // from the recomputed result now.
-func impossibleInAnyVersion(was, now ClaimResult, bundle *Sealed) bool {
+func impossibleInAnyVersion(was, now ClaimResult, sealed *Sealed) bool {
 	onlySatisfiedDiffers := was.Result.Verdict == now.Result.Verdict && was.Result.Code == now.Result.Code
 	wronglySatisfied := was.Satisfied && was.Result.Verdict != was.Claim.Expect
 	if onlySatisfiedDiffers || wronglySatisfied {
@@ -100,7 +79,7 @@ func impossibleInAnyVersion(was, now ClaimResult, bundle *Sealed) bool {
 	}
 	// Every version detects a lost message, unless the claim's rules have been revised.
 	hidesLoss := was.Result.Verdict == check.Pass && now.Result.Code == check.CodeAckedMissing
-	return hidesLoss && !rulesChangedFor(now.Claim, bundle)
+	return hidesLoss && !RulesChangedFor(now.Claim, sealed.Evidence, sealed.History)
 }
 
 // explainLegacy adds the notes and caveats that tell the user which parts of a legacy proof were taken as recorded.
@@ -123,18 +102,27 @@ func (j *judgement) explainLegacy(unconfirmed, disagreements []string) {
 // addCaveat adds a remark that is shown with the verdict.
 func (j *judgement) addCaveat(what string) {
 	p := &j.proof
-	withoutCaveats := p.reason() // Why ends with the text of all caveats, which is rebuilt below
+	withoutCaveats := p.Reason() // Why ends with the text of all caveats, which is rebuilt below
 	p.Evidence.NotExamined = append(slices.Clip(p.Evidence.NotExamined), what)
-	p.Why = withoutCaveats + p.caveat()
+	p.Why = withoutCaveats + p.Caveat()
 }
 
-// formatOf returns the "format" field of a JSON document, or "".
-func formatOf(b []byte) string {
-	var head struct {
-		Format string `json:"format"`
+// onlyRulesDiffer reports whether the stored and the recomputed proof disagree, and revisions of the rules explain
+// every disagreement.
+func onlyRulesDiffer(stored, recomputed Proof, sealed *Sealed) (explained bool) {
+	revised := func(c Claim) bool { return RulesChangedFor(c, sealed.Evidence, sealed.History) }
+	for i := range min(len(stored.Claims), len(recomputed.Claims)) {
+		if verdictOf(stored.Claims[i]) == verdictOf(recomputed.Claims[i]) {
+			continue
+		}
+		if !revised(recomputed.Claims[i].Claim) {
+			return false
+		}
+		explained = true
 	}
-	if json.Unmarshal(b, &head) != nil {
-		return ""
-	}
-	return head.Format
+	// The status can differ although every verdict agrees. With EachObject, a self-test plants a loss in a copy of the
+	// history for each stream and consumer, and the run is inconclusive if a checker misses one. A revised rule may
+	// now detect it.
+	wasUnjudged := sealed.Evidence.EachObject && stored.Status == StatusInconclusive && recomputed.Status == StatusPass
+	return explained || wasUnjudged && slices.ContainsFunc(sealed.Evidence.Claims, revised)
 }

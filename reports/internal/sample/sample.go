@@ -1,13 +1,12 @@
-package reports_test
+// Package sample makes the histories, claims and bundles that the tests of several packages below reports share.
+// Only tests import it.
+package sample
 
 import (
 	"fmt"
 	"math"
 	"math/rand/v2"
-	"os"
-	"path/filepath"
 	"slices"
-	"testing"
 	"time"
 
 	"github.com/unibus/unibus/reports"
@@ -15,14 +14,29 @@ import (
 	"github.com/unibus/unibus/reports/history"
 )
 
+// T is the part of testing.TB that this package needs.
+type T interface {
+	Helper()
+	Fatal(args ...any)
+	Errorf(format string, args ...any)
+	TempDir() string
+}
+
+func must(t T, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
 const second = int64(time.Second)
 
-// sampleHistory is a run of 90 s with five kills: 300 operations a second, each fault followed by 3
+// History is a run of 90 s with five kills: 300 operations a second, each fault followed by 3
 // s without a leader.
-func sampleHistory(seed uint64) *history.History { return busyHistory(seed, 50) }
+func History(seed uint64) *history.History { return BusyHistory(seed, 50) }
 
-// busyHistory has that many operations a second.
-func busyHistory(seed uint64, rate int64) *history.History {
+// BusyHistory has that many operations a second.
+func BusyHistory(seed uint64, rate int64) *history.History {
 	rng := rand.New(rand.NewPCG(seed, 1))
 	h := &history.History{}
 	faultsAt := []int64{12, 27, 42, 57, 72}
@@ -121,14 +135,15 @@ func sortEvents(h *history.History) {
 	slices.SortStableFunc(h.Events, func(a, b history.Event) int { return int((a.At - b.At) / 1000) })
 }
 
-func sampleEvidence(scenario string, claims ...reports.Claim) reports.Evidence {
+// Evidence is the evidence of a run of one scenario with these claims.
+func Evidence(scenario string, claims ...reports.Claim) reports.Evidence {
 	return reports.Evidence{
 		Plan: reports.Plan{Run: "r20260102", Scenarios: []string{scenario}}, Scenario: scenario, Family: scenario,
 		Doc:  "kill the stream's leader, the meta leader and a follower under load, five times",
 		Seed: 7, Command: "make chaos SCENARIO=" + scenario + " SEED=7",
 		Started: time.Date(2026, 1, 2, 3, 4, 5, 0, time.UTC), Seconds: 91.25,
-		Build:   reports.Build{Kind: "membershipd", Version: "v0.1.0", Digest: digestA},
-		Harness: reports.Build{Kind: "chaos", Version: "v0.1.0", Digest: digestB},
+		Build:   reports.Build{Kind: "membershipd", Version: "v0.1.0", Digest: DigestA},
+		Harness: reports.Build{Kind: "chaos", Version: "v0.1.0", Digest: DigestB},
 		Env: reports.Environment{Backend: "docker", Engine: "20.10.24", OS: "linux", Kernel: "6.18.0",
 			Arch: "amd64", CPUs: 2, Go: "go1.26.0", Clusters: 1,
 			Images: map[string]string{"membershipd": "sha256:1234", "faultd": "sha256:5678"}},
@@ -136,72 +151,68 @@ func sampleEvidence(scenario string, claims ...reports.Claim) reports.Evidence {
 	}
 }
 
+// Digests of the build under test and of the harness.
 const (
-	digestA = "sha256:aaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaa"
-	digestB = "sha256:bbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbb"
+	DigestA = "sha256:aaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaa"
+	DigestB = "sha256:bbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbb"
 )
 
-func positive(id, text string, c check.Checker) reports.Claim {
+// Positive returns a claim that must pass.
+func Positive(id, text string, c check.Checker) reports.Claim {
 	return reports.Claim{ID: id, Text: text, Spec: check.Of(c), Expect: check.Pass}
 }
 
-func negative(id, text, code string, c check.Checker) reports.Claim {
+// Negative returns a negative control, which must fail with code.
+func Negative(id, text, code string, c check.Checker) reports.Claim {
 	return reports.Claim{ID: id, Text: text, Spec: check.Of(c), Expect: check.Fail, ExpectCode: code}
 }
 
-// goodClaims pass on sampleHistory.
-func goodClaims() []reports.Claim {
+// GoodClaims pass on History.
+func GoodClaims() []reports.Claim {
 	return []reports.Claim{
-		positive("stream-intact", "Nothing acked is lost, nothing appears that was not sent.",
+		Positive("stream-intact", "Nothing acked is lost, nothing appears that was not sent.",
 			check.StreamAccounting{Target: "ORDERS", MinAcked: 100}),
-		positive("faults-in-force", "Every fault was measured in force and gone again.", check.Faults{Min: 5}),
-		positive("gap", "Writes are never away for longer than 20 s.",
+		Positive("faults-in-force", "Every fault was measured in force and gone again.", check.Faults{Min: 5}),
+		Positive("gap", "Writes are never away for longer than 20 s.",
 			check.Availability{Window: check.Window{From: "steady", To: "drain-begins"}, MaxGapSeconds: 20}),
-		positive("clients-served", "No client stays stranded.",
+		Positive("clients-served", "No client stays stranded.",
 			check.ClientGaps{Window: check.Window{From: "steady", To: "end"}}),
-		positive("health-truth", "No node said that it was ready while nobody could write.",
+		Positive("health-truth", "No node said that it was ready while nobody could write.",
 			check.HealthTruth{GraceSeconds: 5, MinSamples: 100}),
-		positive("exercised", "The run did enough to be judged.",
+		Positive("exercised", "The run did enough to be judged.",
 			check.Preconditions{MinOps: 1000, MinBefore: 100, MinDuring: 100, MinAfter: 100,
 				Drained: []string{"ORDERS"}}),
-		negative("acks-nothing", "No write is acked. (Must fail.)", "acked-without-quorum", check.NoAck{}),
+		Negative("acks-nothing", "No write is acked. (Must fail.)", "acked-without-quorum", check.NoAck{}),
 	}
 }
 
-// seal writes a bundle up to the evidence.
-func seal(t testing.TB, h *history.History, ev reports.Evidence) string {
-	t.Helper()
-	dir := filepath.Join(t.TempDir(), ev.Scenario)
-	sealIn(t, dir, h, ev)
-	return dir
-}
-
-func sealIn(t testing.TB, dir string, h *history.History, ev reports.Evidence) {
-	t.Helper()
-	b, err := reports.Create(dir)
-	must(t, err)
-	must(t, b.SaveSnapshot("statusz-n1", map[string]any{"node": "n1", "ready": true}))
-	must(t, os.WriteFile(filepath.Join(b.LogDir(), "n1.log"), []byte("started\nready\n"), 0o644))
-	if h != nil {
-		must(t, b.Replace(h))
+// SmallHistory is a run with few records, for tests that write many bundles.
+func SmallHistory() *history.History {
+	h := &history.History{}
+	for i := int64(1); i <= 60; i++ {
+		at := i * second / 10
+		h.Ops = append(h.Ops, history.Op{ID: i, Client: "p", Kind: history.Publish, Target: "ORDERS", Key: "a",
+			Value: fmt.Sprintf("m%d", i), Invoke: at, Complete: at + 1e6, Outcome: history.OK, Seq: uint64(i)})
+		h.Items = append(h.Items, history.Item{Target: "ORDERS", Seq: uint64(i), Key: "a",
+			Value: fmt.Sprintf("m%d", i)})
 	}
-	_, err = b.Seal(ev)
-	must(t, err)
+	h.Drains = append(h.Drains, history.Drain{Target: "ORDERS", At: 7 * second, Complete: true, Items: 60, First: 1,
+		Last: 60})
+	h.Events = append(h.Events, history.Event{At: second, Kind: "mark", Name: "steady"})
+	h.Health = append(h.Health, history.Health{Node: "n1", Probe: "ready", At: second, Took: 1, Code: 200,
+		Reason: "ok"})
+	return h
 }
 
-// finish judges a sealed bundle.
-func finish(t testing.TB, dir string) reports.Proof {
+// Intact claims that ORDERS has lost nothing.
+func Intact() reports.Claim {
+	return Positive("stream-intact", "Nothing acked is lost.", check.StreamAccounting{Target: "ORDERS", MinAcked: 50})
+}
+
+// Proof checks a run that is in no bundle.
+func Proof(t T, ev reports.Evidence, h *history.History) reports.Proof {
 	t.Helper()
-	s, err := reports.Open(dir)
-	must(t, err)
-	p, err := s.Finish()
+	p, err := reports.JudgeRun(ev, h)
 	must(t, err)
 	return p
-}
-
-func must(t testing.TB, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
 }

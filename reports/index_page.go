@@ -1,0 +1,103 @@
+package reports
+
+import (
+	"fmt"
+	"slices"
+)
+
+// An EarlierRun is a link from the index page of an output folder to the page of an earlier run.
+type EarlierRun struct {
+	RunInfo
+	Page    string // relative address
+	Status  Status
+	Summary string
+}
+
+// IndexPage renders the page that lists the scenarios of the newest run in an output folder.
+func IndexPage(x Index, earlier []EarlierRun) ([]byte, error) {
+	p := newIndexPage(x)
+	p.Others = earlier
+	return p.html()
+}
+
+// ArchivedIndexPage is [IndexPage] for an earlier run. The page links to the page of the newest run.
+func ArchivedIndexPage(x Index) ([]byte, error) {
+	p := newIndexPage(x)
+	p.Earlier = true
+	return p.html()
+}
+
+func (p indexPage) html() (html []byte, err error) {
+	if p.page, err = newPage("Chaos run "+p.Info.ID, "index.js"); err != nil {
+		return nil, fmt.Errorf("draw index: %w", err)
+	}
+	return execute("index.html.tmpl", p)
+}
+
+type indexRow struct {
+	IndexEntry
+	Word, Class string
+	Doc, Reason string
+	Claims      []claimView // the gravest first
+	Folded      []claimView
+	Warnings    []Diagnosis
+	Highlights  highlights
+}
+
+type indexPage struct {
+	page
+	Index
+	Families    []familyLine
+	Clients     string          // says which clients the Families measured
+	Groups      []indexGroup    // all scenarios except for the Controls
+	Rows        []indexRow      // the rows of all Groups, in order
+	Controls    []indexRow      // negative controls that run on another program, unless they show a problem
+	Overall     string          // the class of the worst bundle
+	Lead        string          // the gravest problem
+	Failures    []diagnosisView // of its scenario
+	Warnings    []diagnosisView
+	Highlights  highlights
+	NotExamined []string
+	Build       Build
+	Earlier     bool // the page is in the folder of an earlier run
+	Others      []EarlierRun
+}
+
+// newIndexPage prepares the summary of all bundles.
+func newIndexPage(x Index) indexPage {
+	proofs := x.Proofs()
+	ip := indexPage{Index: x, Overall: statusClass(WorstStatus(proofs)), Highlights: highlightsOfAll(proofs),
+		NotExamined: notExamined(proofs), Warnings: mapSlice(warningsOf(proofs), viewWarning)}
+	ip.Families = familyLines(proofs)
+	ip.Clients = measuredClientsNote(ip.Families)
+	if x.Info.Shard != "" {
+		ip.NotExamined = append(ip.NotExamined, "The scenarios of the other shards; this is shard "+x.Info.Shard+".")
+	}
+	if bad := NotPassed(proofs); len(bad) > 0 {
+		p := bad[0]
+		ip.Lead = fmt.Sprintf("%s %s: %s", p.Status.Word(), p.Evidence.Name(), lead(p))
+		ip.Failures = mapSlice(p.Failures(), viewFailure)
+	}
+	var rows []indexRow // the most severe problem first
+	for _, e := range slices.SortedStableFunc(slices.Values(x.Bundles),
+		func(a, b IndexEntry) int { return WorseProof(a.ProofOrStandIn(), b.ProofOrStandIn()) }) {
+		r := reportPage{Proof: e.ProofOrStandIn()}
+		r.claims()
+		row := indexRow{IndexEntry: e, Word: e.Status.Word(), Class: statusClass(e.Status), Doc: r.Evidence.Doc,
+			Reason: r.Proof.Reason(), Claims: slices.Concat(r.App, r.Open, r.Passed, r.Negative), Folded: r.Folded,
+			Warnings: r.Proof.Warnings(), Highlights: highlightsOf(r.Proof)}
+		if r.Evidence.Variant != "" && !r.Doubtful() {
+			ip.Controls = append(ip.Controls, row)
+			continue
+		}
+		if e.Proof != nil && r.Evidence.Variant == "" {
+			ip.Build = r.Evidence.Build
+		}
+		rows = append(rows, row)
+	}
+	ip.Groups = groupRows(rows)
+	for _, g := range ip.Groups {
+		ip.Rows = append(ip.Rows, g.Rows...)
+	}
+	return ip
+}

@@ -1,0 +1,7 @@
+package reports
+
+// Internals for the external tests.
+var (
+	RunChecker = runChecker
+	Finite     = finite
+)
