@@ -5,12 +5,14 @@ import (
 	"fmt"
 	"io/fs"
 	"path/filepath"
+
+	"github.com/unibus/unibus/reports/stats"
 )
 
 // ReadSamples collects the timings of every run whose index is below dir. Runs that did not pass
 // count too.
-func ReadSamples(dir string) (Samples, error) {
-	found := Samples{}
+func ReadSamples(dir string) (stats.Samples, error) {
+	found := stats.Samples{}
 	err := filepath.WalkDir(dir, func(path string, e fs.DirEntry, err error) error {
 		if err != nil || e.Name() != IndexJSON {
 			return err

@@ -1,6 +1,9 @@
 package reports
 
-import "github.com/unibus/unibus/reports/check"
+import (
+	"github.com/unibus/unibus/reports/check"
+	"github.com/unibus/unibus/reports/stats"
+)
 
 // The times of a first start. A simulated cluster may run already: then they are not measured.
 const (
@@ -33,7 +36,7 @@ func (p Proof) Timings() map[string]float64 {
 			seconds, ok := r.Result.Figure(t.figure)
 			start := t.what == firstStart || t.what == bootstrap
 			never := t.figure == "again_s" && seconds == 0 // it did not converge, or only once
-			if ok && !never && (!start || seconds > ShortestTimed) {
+			if ok && !never && (!start || seconds > stats.ShortestTimed) {
 				found[t.what] = max(found[t.what], seconds)
 			}
 		}

@@ -14,6 +14,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/unibus/unibus/reports"
+	"github.com/unibus/unibus/reports/stats"
 	"github.com/unibus/unibus/scenarios"
 	"github.com/unibus/unibus/scenarios/engine"
 	"github.com/unibus/unibus/scenarios/runner"
@@ -94,14 +95,14 @@ type side struct {
 	name    string
 	build   string // as in runner.Releases; "" for runs that exist
 	out     string // folder for its runs
-	samples reports.Samples
+	samples stats.Samples
 }
 
 var sideFolders = [2]string{"before", "after"}
 
 // newSide makes the i-th side of a comparison that writes to out.
 func newSide(name, out string, i int) *side {
-	return &side{name: name, samples: reports.Samples{}, out: filepath.Join(out, sideFolders[i])}
+	return &side{name: name, samples: stats.Samples{}, out: filepath.Join(out, sideFolders[i])}
 }
 
 func (c comparison) run(ctx context.Context, args []string) error {
@@ -126,7 +127,7 @@ func (c comparison) run(ctx context.Context, args []string) error {
 			return err
 		}
 	}
-	return c.print(reports.Compare(sides[0].samples, sides[1].samples))
+	return c.print(stats.Compare(sides[0].samples, sides[1].samples))
 }
 
 // find finds out what an argument names. The source of a commit goes to a new folder.
@@ -240,8 +241,8 @@ func (t turn) run(ctx context.Context, r *runner.Releases, list []engine.Scenari
 	return proofs, runner.KeepIndex(dir)
 }
 
-func (c comparison) print(rows []reports.Comparison) error {
-	verdict := reports.Worst(rows)
+func (c comparison) print(rows []stats.Comparison) error {
+	verdict := stats.Worst(rows)
 	if c.flags.JSON {
 		if err := printJSON(c.out, map[string]any{"verdict": verdict, "timings": rows}); err != nil {
 			return err
@@ -263,9 +264,9 @@ func (c comparison) print(rows []reports.Comparison) error {
 		}
 	}
 	switch verdict {
-	case reports.Slower:
+	case stats.Slower:
 		return reports.StatusFail.Errorf("the second build is slower than the first")
-	case reports.NotEnoughData:
+	case stats.NotEnoughData:
 		return reports.StatusInconclusive.Errorf("not enough data: raise --rounds, or collect more runs with 'chaos soak'")
 	}
 	return nil

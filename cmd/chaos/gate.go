@@ -15,6 +15,7 @@ import (
 
 	"github.com/unibus/unibus/reports"
 	"github.com/unibus/unibus/reports/gate"
+	"github.com/unibus/unibus/reports/stats"
 	"github.com/unibus/unibus/reports/text"
 	"github.com/unibus/unibus/scenarios"
 	"github.com/unibus/unibus/scenarios/runner"
@@ -144,7 +145,7 @@ func runGate(w io.Writer, f gateFlags, claims gate.Catalogue, args []string) err
 type gateInputs struct {
 	policy   gate.Policy
 	text     []byte // the policy's file
-	baseline reports.Samples
+	baseline stats.Samples
 	trusted  []ed25519.PublicKey
 	signer   ed25519.PrivateKey // nil: no statement
 }

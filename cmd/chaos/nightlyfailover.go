@@ -11,6 +11,7 @@ import (
 
 	"github.com/unibus/unibus/cmd/internal/nightly"
 	"github.com/unibus/unibus/reports"
+	"github.com/unibus/unibus/reports/stats"
 	"github.com/unibus/unibus/scenarios"
 	"github.com/unibus/unibus/scenarios/runner"
 	"github.com/unibus/unibus/sut/cluster/simulation/inside"
@@ -96,9 +97,9 @@ func (n *nightlyRun) printFailover(dir string) error {
 	if err != nil {
 		return reports.StatusInconclusive.Errorf("%v", err)
 	}
-	rows := reports.Compare(before, after)
+	rows := stats.Compare(before, after)
 	err = comparison{flags: &runner.Options{}, out: printable(n.textOutput())}.print(rows)
-	if reports.Worst(rows) == reports.NotEnoughData { // print's error suggests --rounds, which nightly does not have
+	if stats.Worst(rows) == stats.NotEnoughData { // print's error suggests --rounds, which nightly does not have
 		return reports.StatusInconclusive.Errorf("not enough data: raise failover_rounds in the plan")
 	}
 	return err

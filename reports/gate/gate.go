@@ -20,6 +20,7 @@ import (
 	"github.com/unibus/unibus/reports/attest"
 	"github.com/unibus/unibus/reports/check"
 	"github.com/unibus/unibus/reports/history"
+	"github.com/unibus/unibus/reports/stats"
 	"github.com/unibus/unibus/sut/knownbugs"
 )
 
@@ -108,7 +109,7 @@ type Gate struct {
 	// SetsSync tells which scenarios choose JetStream's sync policy themselves.
 	SetsSync func(scenario string) bool
 	Keys     []ed25519.PublicKey // one of them must have signed each bundle; empty accepts unsigned ones
-	Baseline reports.Samples     // of earlier runs, which the build must not be slower than; nil for none
+	Baseline stats.Samples       // of earlier runs, which the build must not be slower than; nil for none
 	Now      time.Time
 	// CurrentName gives the present name of a scenario or family that was renamed; nil for none.
 	CurrentName func(name string) string
@@ -423,19 +424,19 @@ func within(b Bound, p *reports.Proof) (Outcome, string) {
 
 // pace compares the run with earlier ones. A single run says little about a single scenario, so
 // that only a scenario that is certainly slower is a finding of its own.
-func (d *Decision) pace(baseline reports.Samples, proofs map[string]*reports.Proof) {
-	run := reports.Samples{}
+func (d *Decision) pace(baseline stats.Samples, proofs map[string]*reports.Proof) {
+	run := stats.Samples{}
 	for _, p := range proofs {
 		run.Add(p.Evidence.Name(), p.Timings())
 	}
-	rows := reports.Compare(baseline, run)
+	rows := stats.Compare(baseline, run)
 	if len(rows) == 0 {
 		d.add("baseline", Inconclusive, "The run and the baseline have no scenario in common.")
 	}
-	outcomes := map[reports.Pace]Outcome{reports.Slower: Failed, reports.NotSlower: Passed,
-		reports.NotEnoughData: Inconclusive}
+	outcomes := map[stats.Pace]Outcome{stats.Slower: Failed, stats.NotSlower: Passed,
+		stats.NotEnoughData: Inconclusive}
 	for _, r := range rows {
-		if r.Scenario == reports.AllScenarios || r.Verdict == reports.Slower {
+		if r.Scenario == stats.AllScenarios || r.Verdict == stats.Slower {
 			d.add(r.Scenario+", "+r.What, outcomes[r.Verdict], "%s: %s", r.Verdict, r)
 		}
 	}

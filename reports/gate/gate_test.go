@@ -16,6 +16,7 @@ import (
 	"github.com/unibus/unibus/reports/check"
 	"github.com/unibus/unibus/reports/gate"
 	"github.com/unibus/unibus/reports/history"
+	"github.com/unibus/unibus/reports/stats"
 )
 
 var (
@@ -292,7 +293,7 @@ func TestBaseline(t *testing.T) {
 		dirs = append(dirs, testRun(t, out, plan(names...), name, 0, nil))
 	}
 	for seconds, want := range map[float64]gate.Outcome{0.02: gate.Failed, 0.1: gate.Passed, 0: gate.Inconclusive} {
-		baseline := reports.Samples{}
+		baseline := stats.Samples{}
 		for _, name := range names {
 			if seconds > 0 {
 				baseline[[2]string{name, "longest write gap"}] = []float64{seconds}

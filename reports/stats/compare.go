@@ -1,11 +1,10 @@
-package reports
+package stats
 
 import (
 	"fmt"
 	"maps"
 	"slices"
 
-	"github.com/unibus/unibus/reports/stats"
 	"github.com/unibus/unibus/reports/text"
 )
 
@@ -45,13 +44,13 @@ func (s Samples) Add(scenario string, timings map[string]float64) {
 
 // Comparison is one timing of two sets of runs.
 type Comparison struct {
-	Scenario string      `json:"scenario"`
-	What     string      `json:"what"`
-	Before   float64     `json:"before_s"` // median
-	After    float64     `json:"after_s"`
-	Runs     [2]int      `json:"runs"`
-	Ratio    stats.Ratio `json:"ratio"` // how many times longer it takes after
-	Verdict  Pace        `json:"verdict"`
+	Scenario string  `json:"scenario"`
+	What     string  `json:"what"`
+	Before   float64 `json:"before_s"` // median
+	After    float64 `json:"after_s"`
+	Runs     [2]int  `json:"runs"`
+	Ratio    Ratio   `json:"ratio"` // how many times longer it takes after
+	Verdict  Pace    `json:"verdict"`
 }
 
 // String is "5.3 s before, 31 s after, ratio 5.8 (4.1 to 7.7)".
@@ -77,20 +76,20 @@ func Compare(before, after Samples) []Comparison {
 			continue
 		}
 		c := Comparison{Scenario: key[0], What: key[1], Runs: [2]int{len(before[key]), len(after[key])},
-			Before: stats.SpreadOf(before[key]).Median, After: stats.SpreadOf(after[key]).Median}
+			Before: SpreadOf(before[key]).Median, After: SpreadOf(after[key]).Median}
 		single = append(single, c)
 		both[c.What] = append(both[c.What], c)
 	}
 	var rows []Comparison
 	for _, what := range slices.Sorted(maps.Keys(both)) {
 		all := together(what, both[what], simultaneous(len(both)))
-		if all.Ratio.Level >= stats.Confidence { // otherwise there are too few scenarios
+		if all.Ratio.Level >= Confidence { // otherwise there are too few scenarios
 			rows = append(rows, all)
 		}
 	}
 	for _, c := range single {
 		key := [2]string{c.Scenario, c.What}
-		c.Ratio = stats.Unpaired(after[key], before[key], simultaneous(len(single)))
+		c.Ratio = Unpaired(after[key], before[key], simultaneous(len(single)))
 		c.Verdict = c.pace()
 		rows = append(rows, c)
 	}
@@ -98,7 +97,7 @@ func Compare(before, after Samples) []Comparison {
 }
 
 // simultaneous is the confidence of each of n intervals that hold with 95 % at the same time.
-func simultaneous(n int) float64 { return 1 - (1-stats.Confidence)/float64(max(1, n)) }
+func simultaneous(n int) float64 { return 1 - (1-Confidence)/float64(max(1, n)) }
 
 // together compares the medians of several scenarios in pairs.
 func together(what string, scenarios []Comparison, confidence float64) Comparison {
@@ -108,15 +107,15 @@ func together(what string, scenarios []Comparison, confidence float64) Compariso
 		before, after = append(before, c.Before), append(after, c.After)
 		all.Runs[0], all.Runs[1] = all.Runs[0]+c.Runs[0], all.Runs[1]+c.Runs[1]
 	}
-	all.Before, all.After = stats.SpreadOf(before).Median, stats.SpreadOf(after).Median
-	all.Ratio = stats.Paired(after, before, confidence)
+	all.Before, all.After = SpreadOf(before).Median, SpreadOf(after).Median
+	all.Ratio = Paired(after, before, confidence)
 	all.Verdict = all.pace()
 	return all
 }
 
 func (c Comparison) pace() Pace {
 	switch r := c.Ratio; {
-	case r.Level < stats.Confidence:
+	case r.Level < Confidence:
 		return NotEnoughData
 	case r.Low > 1 && r.Estimate >= noticeable:
 		return Slower
