@@ -19,6 +19,7 @@ import (
 	"github.com/unibus/unibus/reports/history"
 	"github.com/unibus/unibus/reports/internal/chart"
 	"github.com/unibus/unibus/reports/internal/sample"
+	"github.com/unibus/unibus/reports/outdir"
 )
 
 func TestReportNeedsNothingElse(t *testing.T) {
@@ -203,16 +204,16 @@ func TestIndex(t *testing.T) {
 	}
 	sample.SealIn(t, filepath.Join(out, "unjudged"), sample.SmallHistory(), sample.Evidence("unjudged", sample.Intact()))
 	must(t, os.Mkdir(filepath.Join(out, "not-a-bundle"), 0o755))
-	must(t, reports.WriteIndex(out, reports.RunInfo{ID: "r1", Command: "make chaos", Seed: 7, Started: time.Unix(0, 0),
+	must(t, outdir.WriteIndex(out, reports.RunInfo{ID: "r1", Command: "make chaos", Seed: 7, Started: time.Unix(0, 0),
 		Missing: []string{"partition: no <Docker>"}}))
-	page := string(sample.Read(t, filepath.Join(out, reports.IndexHTML)))
+	page := string(sample.Read(t, filepath.Join(out, outdir.IndexHTML)))
 	for _, want := range []string{`href="cold-start/report.html"`, `href="node-kill/report.html"`, "unjudged",
 		"The proof cannot be read", "no &lt;Docker&gt;", "3 scenarios: 2 pass, 1 inconclusive."} {
 		if !strings.Contains(page, want) {
 			t.Errorf("the index does not say %q", want)
 		}
 	}
-	summary := string(sample.Read(t, filepath.Join(out, reports.IndexMarkdown)))
+	summary := string(sample.Read(t, filepath.Join(out, outdir.IndexMarkdown)))
 	for _, want := range []string{"## membershipd", ": 3 scenarios: 2 pass, 1 inconclusive.",
 		"| PASS | cold-start | 0 of ",
 		"| INCONCLUSIVE | unjudged | The proof cannot be read"} {
@@ -220,7 +221,7 @@ func TestIndex(t *testing.T) {
 			t.Errorf("the summary does not say %q:\n%s", want, summary)
 		}
 	}
-	names, err := reports.Listed(out)
+	names, err := outdir.Listed(out)
 	if err != nil || fmt.Sprint(names) != "[cold-start node-kill unjudged]" {
 		t.Errorf("listed %v, %v", names, err)
 	}
@@ -233,8 +234,8 @@ func TestSummaryIsEscaped(t *testing.T) {
 	ev.NotRun = "no | [link](http://192.0.2.1) <img src=x>\n# heading `code` \"$JS.API\""
 	sample.SealIn(t, filepath.Join(out, "x"), nil, ev)
 	sample.Finish(t, filepath.Join(out, "x"))
-	must(t, reports.WriteIndex(out, reports.RunInfo{ID: "r"}))
-	summary := string(sample.Read(t, filepath.Join(out, reports.IndexMarkdown)))
+	must(t, outdir.WriteIndex(out, reports.RunInfo{ID: "r"}))
+	summary := string(sample.Read(t, filepath.Join(out, outdir.IndexMarkdown)))
 	want := "no \\| \\[link\\](http://192.0.2.1) &lt;img src=x&gt; # heading \\`code\\` \"\\$JS.API\""
 	if !strings.Contains(summary, want) {
 		t.Errorf("the summary does not hold %s:\n%s", want, summary)

@@ -11,6 +11,7 @@ import (
 	"github.com/unibus/unibus/reports"
 	"github.com/unibus/unibus/reports/history"
 	"github.com/unibus/unibus/reports/internal/sample"
+	"github.com/unibus/unibus/reports/outdir"
 )
 
 const phone, desktop = 390, 1280
@@ -33,7 +34,7 @@ func writePages(t *testing.T) string {
 		h.Events = append(h.Events, history.Event{At: second, Kind: "fault", Name: fmt.Sprint("kill#", i)})
 	}
 	write(h, ev)
-	must(t, reports.WriteIndex(out, reports.RunInfo{ID: "r"}))
+	must(t, outdir.WriteIndex(out, reports.RunInfo{ID: "r"}))
 	return out
 }
 

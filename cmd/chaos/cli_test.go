@@ -16,6 +16,7 @@ import (
 
 	"github.com/unibus/unibus/faults"
 	"github.com/unibus/unibus/reports"
+	"github.com/unibus/unibus/reports/outdir"
 	"github.com/unibus/unibus/scenarios"
 	"github.com/unibus/unibus/scenarios/engine"
 	"github.com/unibus/unibus/scenarios/runner"
@@ -84,7 +85,7 @@ func badInputs(t *testing.T) map[string]badInput {
 	}
 	hostile := filepath.Join(tmp, "hostile")
 	writeBundle(t, filepath.Join(hostile, "good"), false)
-	write(t, `{"bundles":[{"dir":"\u001b[2Jgone"}]}`, hostile, reports.IndexJSON)
+	write(t, `{"bundles":[{"dir":"\u001b[2Jgone"}]}`, hostile, outdir.IndexJSON)
 	noop := func(more ...string) []string { return append([]string{"run", "noop-faults"}, more...) }
 	return map[string]badInput{
 		"command":             {[]string{"frobnicate"}, `unknown command "frobnicate"`},
@@ -267,7 +268,7 @@ func TestMakeHoldsBundlesAgainstTheIndex(t *testing.T) {
 	out := t.TempDir()
 	writeBundle(t, filepath.Join(out, "good"), false)
 	writeBundle(t, filepath.Join(out, "gone"), true)
-	if err := reports.WriteIndex(out, reports.RunInfo{ID: "r"}); err != nil {
+	if err := outdir.WriteIndex(out, reports.RunInfo{ID: "r"}); err != nil {
 		t.Fatal(err)
 	}
 	made := func(target string) string {

@@ -14,6 +14,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/unibus/unibus/reports"
+	"github.com/unibus/unibus/reports/outdir"
 	"github.com/unibus/unibus/reports/stats"
 	"github.com/unibus/unibus/scenarios"
 	"github.com/unibus/unibus/scenarios/engine"
@@ -138,7 +139,7 @@ func (c comparison) find(ctx context.Context, s *side, folder string) error {
 	switch s.build = s.name; {
 	case err == nil && info.IsDir() && unknown != nil:
 		s.build = ""
-		s.samples, err = reports.ReadSamples(s.name)
+		s.samples, err = outdir.ReadSamples(s.name)
 		return err
 	case ofCommit:
 		s.build = folder
@@ -235,7 +236,7 @@ func (t turn) run(ctx context.Context, r *runner.Releases, list []engine.Scenari
 		}
 		proofs, passed = append(proofs, p), passed && p.Status == reports.StatusPass
 	}
-	if err := reports.WriteIndex(dir, reports.RunInfo{Seed: seed}); err != nil || !passed {
+	if err := outdir.WriteIndex(dir, reports.RunInfo{Seed: seed}); err != nil || !passed {
 		return proofs, err
 	}
 	return proofs, runner.KeepIndex(dir)

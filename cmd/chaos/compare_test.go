@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/unibus/unibus/reports"
+	"github.com/unibus/unibus/reports/outdir"
 )
 
 // runs writes the indexes of eight runs, in which the longest write gap takes about the given time.
@@ -20,7 +21,7 @@ func runs(t *testing.T, seconds float64) string {
 		if err != nil {
 			t.Fatal(err)
 		}
-		write(t, string(b), dir, reports.IndexJSON)
+		write(t, string(b), dir, outdir.IndexJSON)
 	}
 	return out
 }

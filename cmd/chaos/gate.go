@@ -15,6 +15,7 @@ import (
 
 	"github.com/unibus/unibus/reports"
 	"github.com/unibus/unibus/reports/gate"
+	"github.com/unibus/unibus/reports/outdir"
 	"github.com/unibus/unibus/reports/stats"
 	"github.com/unibus/unibus/reports/text"
 	"github.com/unibus/unibus/scenarios"
@@ -155,7 +156,7 @@ func (f gateFlags) load() (in gateInputs, err error) {
 		return in, err
 	}
 	if f.baseline != "" {
-		if in.baseline, err = reports.ReadSamples(f.baseline); err != nil {
+		if in.baseline, err = outdir.ReadSamples(f.baseline); err != nil {
 			return in, err
 		}
 	}

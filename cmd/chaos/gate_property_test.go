@@ -14,6 +14,7 @@ import (
 
 	"github.com/unibus/unibus/reports"
 	"github.com/unibus/unibus/reports/gate"
+	"github.com/unibus/unibus/reports/outdir"
 	"github.com/unibus/unibus/scenarios/runner"
 )
 
@@ -109,7 +110,7 @@ func (m *gateModel) runScenarios(letters string) {
 	m.noteRun(run.Info.ID, run.Scenarios)
 	m.play(run, letters)
 	m.noteAttempts(run.Info.ID, letters)
-	m.must(reports.WriteIndex(m.dir, run.Info))
+	m.must(outdir.WriteIndex(m.dir, run.Info))
 }
 
 func (m *gateModel) runAll() { m.runScenarios(m.outcomes(m.pick("ab", "abc", "abc"))) }
@@ -143,9 +144,9 @@ func (m *gateModel) killRun() {
 }
 
 func (m *gateModel) resume() {
-	runs, err := reports.Runs(m.dir)
+	runs, err := outdir.Runs(m.dir)
 	m.must(err)
-	runs = slices.DeleteFunc(runs, func(r reports.Run) bool { return m.byID[r.Info.ID] == nil || !r.Resumable() })
+	runs = slices.DeleteFunc(runs, func(r outdir.Run) bool { return m.byID[r.Info.ID] == nil || !r.Resumable() })
 	if len(runs) == 0 {
 		return
 	}
@@ -157,7 +158,7 @@ func (m *gateModel) resume() {
 	m.noteWrite(run.Info.ID)
 	m.play(run, letters)
 	m.noteAttempts(run.Info.ID, letters)
-	m.must(reports.WriteIndex(m.dir, run.Info))
+	m.must(outdir.WriteIndex(m.dir, run.Info))
 }
 
 // soak runs a round in a subfolder. Either the soak is killed, or it ends and the user deletes the round.

@@ -19,6 +19,7 @@ import (
 
 	"github.com/unibus/unibus/reports"
 	"github.com/unibus/unibus/reports/gate"
+	"github.com/unibus/unibus/reports/outdir"
 	"github.com/unibus/unibus/scenarios"
 	"github.com/unibus/unibus/scenarios/export"
 )
@@ -157,7 +158,7 @@ func TestStoredQuickFailoverPassesTheGate(t *testing.T) {
 // the second run moved the first run's bundle to .runs/1.
 func TestStoredRunRecordsOpen(t *testing.T) {
 	out := storedRun(t, "77cd8d2a")
-	runs, err := reports.Runs(out)
+	runs, err := outdir.Runs(out)
 	if err != nil || len(runs) != 2 {
 		t.Fatalf("got %d runs, want 2: %v", len(runs), err)
 	}
@@ -221,7 +222,7 @@ func TestStoredJournalsOpen(t *testing.T) {
 		bundleDir := filepath.Join(out, want.scenario)
 		proofCommand(t, exitOK, []string{"verify", bundleDir}, want.verdict)
 		for _, wantDir := range []string{bundleDir, ""} {
-			attempts, err := reports.Attempts(out)
+			attempts, err := outdir.Attempts(out)
 			if err != nil || len(attempts) != 1 {
 				t.Fatalf("%s has the attempts %+v, want one: %v", want.folder, attempts, err)
 			}
@@ -233,7 +234,7 @@ func TestStoredJournalsOpen(t *testing.T) {
 				t.Errorf("the bundle of %s is at %q, want %q", got.ID, got.Dir, wantDir)
 			}
 			// The journal's last line is the finished attempt. Every field of that line must have been read.
-			lines := strings.Split(strings.TrimSpace(fileText(t, out, reports.JournalFile)), "\n")
+			lines := strings.Split(strings.TrimSpace(fileText(t, out, outdir.JournalFile)), "\n")
 			var stored, read map[string]json.RawMessage
 			encoded, err := json.Marshal(got.Attempt)
 			noError(t, err)
@@ -368,11 +369,11 @@ func TestFormerFieldsAreWritten(t *testing.T) {
 	p, err := reports.ReadProof(bundleDir)
 	noError(t, err)
 	ev := p.Evidence
-	noError(t, reports.WriteIndex(out, reports.RunInfo{ID: ev.Plan.Run, Missing: []string{"network"}}))
+	noError(t, outdir.WriteIndex(out, reports.RunInfo{ID: ev.Plan.Run, Missing: []string{"network"}}))
 	for document, fields := range map[string][]string{
 		fileText(t, bundleDir, reports.ProofFile): {`"controls":[{"name":`, `"fired":true`,
 			`"run":"` + ev.Plan.Run + `","subject":{"kind":"membershipd"`},
-		fileText(t, out, reports.IndexJSON): {`"title":"one"`, `"left_out":["network"]`, `"planned":["one"]`},
+		fileText(t, out, outdir.IndexJSON): {`"title":"one"`, `"left_out":["network"]`, `"planned":["one"]`},
 	} {
 		var compact bytes.Buffer
 		noError(t, json.Compact(&compact, []byte(document)))

@@ -13,6 +13,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/unibus/unibus/reports"
+	"github.com/unibus/unibus/reports/outdir"
 	"github.com/unibus/unibus/scenarios"
 	"github.com/unibus/unibus/scenarios/explore"
 	"github.com/unibus/unibus/scenarios/runner"
@@ -62,7 +63,7 @@ func merge(w io.Writer, out string, shards []string) error {
 }
 
 // beginRun needs the folder's lock.
-func beginRun(w io.Writer, out string, run reports.Run) error {
+func beginRun(w io.Writer, out string, run outdir.Run) error {
 	notes, err := run.Begin(out)
 	for _, note := range notes {
 		_, _ = fmt.Fprintln(printable(w), note)
@@ -71,7 +72,7 @@ func beginRun(w io.Writer, out string, run reports.Run) error {
 }
 
 func mergeRun(w io.Writer, out string, shards []string) error {
-	whole, err := reports.Join(shards, scenarios.SetsSync)
+	whole, err := outdir.Join(shards, scenarios.SetsSync)
 	if err != nil {
 		return err
 	}
@@ -80,13 +81,13 @@ func mergeRun(w io.Writer, out string, shards []string) error {
 		return err
 	}
 	defer func() { _ = lock.Close() }() // nothing was written
-	run := reports.Run{Info: whole.Info}
+	run := outdir.Run{Info: whole.Info}
 	for _, dir := range whole.Bundles {
 		p, _ := reports.ReadProof(dir) // Join has verified it
 		ev := p.Evidence
 		run.Plan, run.Scenarios, run.Families = ev.Plan, append(run.Scenarios, ev.Scenario), append(run.Families, ev.Family)
 	}
-	if err := reports.CollectAttempts(out, shards...); err != nil { // first, so that no kill leaves bundles without it
+	if err := outdir.CollectAttempts(out, shards...); err != nil { // first, so that no kill leaves bundles without it
 		return err
 	}
 	if err := beginRun(w, out, run); err != nil {
@@ -97,12 +98,12 @@ func mergeRun(w io.Writer, out string, shards []string) error {
 			return fmt.Errorf("copy %s: %w", dir, err)
 		}
 	}
-	if err := reports.WriteIndex(out, whole.Info); err != nil {
+	if err := outdir.WriteIndex(out, whole.Info); err != nil {
 		return err
 	}
 	_, err = fmt.Fprintf(w, "%s: %s from %s; %s\n", out, english.Plural(len(whole.Bundles), "bundle", ""),
 		english.Plural(len(shards), "shard", ""),
-		filepath.Join(out, reports.IndexHTML))
+		filepath.Join(out, outdir.IndexHTML))
 	return err
 }
 
@@ -140,7 +141,7 @@ func mergeFindings(w io.Writer, out string, shards []string) error {
 func checkEmpty(dir string) error {
 	found, err := os.ReadDir(dir)
 	counts := func(e os.DirEntry) bool {
-		return !slices.Contains([]string{runner.LockFile, reports.RunsFolder, reports.JournalFile}, e.Name())
+		return !slices.Contains([]string{runner.LockFile, outdir.RunsFolder, outdir.JournalFile}, e.Name())
 	}
 	if err == nil && slices.ContainsFunc(found, counts) {
 		return fmt.Errorf("%s is not empty", dir)

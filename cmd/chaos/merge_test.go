@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/unibus/unibus/reports"
+	"github.com/unibus/unibus/reports/outdir"
 )
 
 // ofRun makes a bundle one of a sharded run.
@@ -27,7 +28,7 @@ func writeShard(t *testing.T, dir string, of func(*reports.Evidence), names ...s
 	for _, n := range names {
 		writeBundleOf(t, filepath.Join(dir, n), false, of)
 	}
-	if err := reports.WriteIndex(dir, reports.RunInfo{}); err != nil {
+	if err := outdir.WriteIndex(dir, reports.RunInfo{}); err != nil {
 		t.Fatal(err)
 	}
 	return dir

@@ -11,6 +11,7 @@ import (
 
 	"github.com/unibus/unibus/cmd/internal/nightly"
 	"github.com/unibus/unibus/reports"
+	"github.com/unibus/unibus/reports/outdir"
 	"github.com/unibus/unibus/reports/stats"
 	"github.com/unibus/unibus/scenarios"
 	"github.com/unibus/unibus/scenarios/runner"
@@ -89,11 +90,11 @@ func (n *nightlyRun) checkFailover(shards []string) (problems []error) {
 // printFailover prints the comparison that runFailover stored in dir, with the baseline's samples in sideFolders[0]. It
 // returns an error if the comparison fails or is inconclusive.
 func (n *nightlyRun) printFailover(dir string) error {
-	before, err := reports.ReadSamples(filepath.Join(dir, sideFolders[0]))
+	before, err := outdir.ReadSamples(filepath.Join(dir, sideFolders[0]))
 	if err != nil {
 		return reports.StatusInconclusive.Errorf("%v", err)
 	}
-	after, err := reports.ReadSamples(filepath.Join(dir, sideFolders[1]))
+	after, err := outdir.ReadSamples(filepath.Join(dir, sideFolders[1]))
 	if err != nil {
 		return reports.StatusInconclusive.Errorf("%v", err)
 	}

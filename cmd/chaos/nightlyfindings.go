@@ -5,7 +5,7 @@ import (
 	"os"
 	"path/filepath"
 
-	"github.com/unibus/unibus/reports"
+	"github.com/unibus/unibus/reports/outdir"
 	"github.com/unibus/unibus/scenarios/explore"
 )
 
@@ -30,7 +30,7 @@ func (n *nightlyRun) keepFinding(file string) error {
 	if err != nil || f.Known != "" || f.SetAside() {
 		return err
 	}
-	kept, err := f.Save(filepath.Join(n.opts.Out, reports.RunsFolder, "findings"))
+	kept, err := f.Save(filepath.Join(n.opts.Out, outdir.RunsFolder, "findings"))
 	if err == nil {
 		_, _ = fmt.Fprintln(printable(n.textOutput()), "an earlier finding is kept as", kept)
 	}

@@ -14,6 +14,7 @@ import (
 
 	"github.com/unibus/unibus/cmd/internal/nightly"
 	"github.com/unibus/unibus/reports"
+	"github.com/unibus/unibus/reports/outdir"
 	"github.com/unibus/unibus/reports/text"
 	"github.com/unibus/unibus/scenarios/runner"
 )
@@ -95,12 +96,12 @@ func (n *nightlyRun) archiveBundles(dir string) error {
 		return nil
 	}
 	// Beginning a run, here an empty one, is what moves the previous run's bundles away.
-	return runner.WithLock(dir, func() error { return beginRun(n.textOutput(), dir, reports.Run{}) })
+	return runner.WithLock(dir, func() error { return beginRun(n.textOutput(), dir, outdir.Run{}) })
 }
 
 // runColumn runs a column's scenarios, or resumes them if the column was already started.
 func (n *nightlyRun) runColumn(ctx context.Context, o *runner.Options) ([]reports.Proof, error) {
-	runs, err := reports.Runs(o.Out)
+	runs, err := outdir.Runs(o.Out)
 	switch {
 	case err != nil:
 		return nil, err

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/unibus/unibus/reports"
+	"github.com/unibus/unibus/reports/outdir"
 	"github.com/unibus/unibus/scenarios/runner"
 )
 
@@ -145,7 +146,7 @@ func TestLockIsNoEvidence(t *testing.T) {
 	if err := os.RemoveAll(filepath.Join(whole, "a")); err != nil {
 		t.Fatal(err)
 	}
-	for _, name := range []string{reports.IndexJSON, reports.IndexHTML, reports.IndexMarkdown} {
+	for _, name := range []string{outdir.IndexJSON, outdir.IndexHTML, outdir.IndexMarkdown} {
 		b, err := os.ReadFile(filepath.Join(out, name))
 		if err != nil || strings.Contains(string(b), runner.LockFile) {
 			t.Errorf("%s: %v, speaks of the lock", name, err)

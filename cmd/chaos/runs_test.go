@@ -15,6 +15,7 @@ import (
 	"unicode"
 
 	"github.com/unibus/unibus/reports"
+	"github.com/unibus/unibus/reports/outdir"
 	"github.com/unibus/unibus/scenarios/runner"
 )
 
@@ -39,27 +40,27 @@ func (f *proofsFolder) must(err error) {
 // thisChaos is the request of a run that this program can resume.
 var thisChaos = sync.OnceValue(func() []byte { return fmt.Appendf(nil, `{"harness":%q}`, runner.Harness("").Digest) })
 
-func (f *proofsFolder) begin(letters string) (reports.Run, []string) {
+func (f *proofsFolder) begin(letters string) (outdir.Run, []string) {
 	f.runs++
 	id, names := fmt.Sprint("r", f.runs), strings.Split(strings.ToLower(letters), "")
-	run := reports.Run{Info: reports.RunInfo{ID: id, Started: time.Now()}, Plan: reports.Plan{Run: id, Scenarios: names},
+	run := outdir.Run{Info: reports.RunInfo{ID: id, Started: time.Now()}, Plan: reports.Plan{Run: id, Scenarios: names},
 		Scenarios: names, Request: thisChaos()}
 	notes, err := run.Begin(f.dir)
 	f.must(err)
 	if f.withoutJournal {
-		f.must(os.RemoveAll(filepath.Join(f.dir, reports.JournalFile)))
+		f.must(os.RemoveAll(filepath.Join(f.dir, outdir.JournalFile)))
 	}
 	return run, notes
 }
 
-func (f *proofsFolder) play(run reports.Run, letters string, changes ...func(*reports.Evidence)) {
+func (f *proofsFolder) play(run outdir.Run, letters string, changes ...func(*reports.Evidence)) {
 	for _, letter := range letters {
 		f.attempt(run, letter, reports.ReadProof, changes...)
 	}
 }
 
 // attempt writes the bundle of one scenario as the harness does, and then calls finish with the bundle's folder.
-func (f *proofsFolder) attempt(run reports.Run, letter rune, finish func(dir string) (reports.Proof, error),
+func (f *proofsFolder) attempt(run outdir.Run, letter rune, finish func(dir string) (reports.Proof, error),
 	changes ...func(*reports.Evidence)) {
 	name := string(unicode.ToLower(letter))
 	describe := func(ev *reports.Evidence) {
@@ -79,12 +80,12 @@ func (f *proofsFolder) attempt(run reports.Run, letter rune, finish func(dir str
 	}
 	planned := reports.Evidence{Scenario: name, Family: name, Build: reports.Build{Digest: digestOfLetter("a")}}
 	describe(&planned)
-	_, err := reports.RecordAttempt(f.dir, planned, write)
+	_, err := outdir.RecordAttempt(f.dir, planned, write)
 	f.must(err)
 }
 
 // kill makes an attempt during which chaos is killed, before or after it seals the evidence.
-func (f *proofsFolder) kill(run reports.Run, letter rune, sealed bool, changes ...func(*reports.Evidence)) {
+func (f *proofsFolder) kill(run outdir.Run, letter rune, sealed bool, changes ...func(*reports.Evidence)) {
 	var wg sync.WaitGroup
 	wg.Go(func() {
 		f.attempt(run, letter, func(dir string) (reports.Proof, error) {
@@ -120,7 +121,7 @@ func withAnotherSync(ev *reports.Evidence) { ev.Build.Sync = "2m" }
 func (f *proofsFolder) run(letters string, changes ...func(*reports.Evidence)) (notes []string) {
 	run, notes := f.begin(letters)
 	f.play(run, letters, changes...)
-	f.must(reports.WriteIndex(f.dir, run.Info))
+	f.must(outdir.WriteIndex(f.dir, run.Info))
 	return notes
 }
 
@@ -136,7 +137,7 @@ func (f *proofsFolder) gate(code int, says string, flags ...string) {
 
 func (f *proofsFolder) reopen(nthNewest int, wantPending string) {
 	f.Helper()
-	runs, err := reports.Runs(f.dir)
+	runs, err := outdir.Runs(f.dir)
 	f.must(err)
 	pending, err := runs[nthNewest].Reopen()
 	f.must(err)
@@ -218,7 +219,7 @@ func TestResumingIsNoRetry(t *testing.T) {
 	f.reopen(0, "ceg")
 	f.gate(exitFail, "fail          h")
 
-	first, err := reports.ReadProof(filepath.Join(f.dir, "c"+reports.StalledSuffix))
+	first, err := reports.ReadProof(filepath.Join(f.dir, "c"+outdir.StalledSuffix))
 	f.must(err)
 	f.play(run, "c", inconclusive, func(ev *reports.Evidence) { ev.Repeats = first.EvidenceDigest })
 	f.play(run, "e", interrupted)
@@ -229,7 +230,7 @@ func TestResumingIsNoRetry(t *testing.T) {
 func TestAFolderWithoutRecordsKeepsItsRun(t *testing.T) {
 	f := newProofsFolder(t)
 	f.run("ab")
-	f.must(os.RemoveAll(filepath.Join(f.dir, reports.RunsFolder)))
+	f.must(os.RemoveAll(filepath.Join(f.dir, outdir.RunsFolder)))
 	f.run("b")
 	key := filepath.Join(t.TempDir(), "key")
 	command(keygenCmd(), key)
@@ -259,7 +260,7 @@ func TestAUsersCopiesStayInPlace(t *testing.T) {
 	f.gate(exitOK, "run r1, 2 bundles")
 	f.begin("")
 	if left, _ := fs.Glob(os.DirFS(f.dir), "[a-z]*"); !slices.Equal(left,
-		[]string{reports.JournalFile, reports.JUnitFile, "saved"}) {
+		[]string{outdir.JournalFile, reports.JUnitFile, "saved"}) {
 		t.Errorf("the folder has %q", left)
 	}
 }
@@ -275,7 +276,7 @@ func TestFailuresAreKeptLongest(t *testing.T) {
 		notes = f.run("b")
 	}
 	f.gate(exitFail, filepath.Join(".runs", "2", "b"))
-	runs, err := reports.Runs(f.dir)
+	runs, err := outdir.Runs(f.dir)
 	if len(runs) != 21 || !strings.Contains(notes[len(notes)-1], filepath.Join(".runs", "5")) {
 		t.Errorf("%d runs, %v; the last one said %q", len(runs), err, notes)
 	}
@@ -318,7 +319,7 @@ func TestALaterLossCannotHide(t *testing.T) {
 	write(t, "{", f.dir, ".runs", "2", "b", reports.ProofFile)
 	write(t, "{", f.dir, ".runs", "2", "b", reports.EvidenceFile)
 	f.gate(exitFail, "This binary has failed b")
-	f.must(os.Remove(filepath.Join(f.dir, reports.JournalFile)))
+	f.must(os.Remove(filepath.Join(f.dir, outdir.JournalFile)))
 	f.gate(exitUsage, "may contain a failure")
 }
 
@@ -346,7 +347,7 @@ func TestAFileAmongTheRegressionsIsTheSameScenario(t *testing.T) {
 	plan := func(ev *reports.Evidence) {
 		ev.Plan = reports.Plan{Run: "whole", Scenarios: []string{"a", "b", "own-C"}}
 	}
-	run := reports.Run{Info: reports.RunInfo{ID: "whole"}, Scenarios: []string{"a", "b", "own-C"}}
+	run := outdir.Run{Info: reports.RunInfo{ID: "whole"}, Scenarios: []string{"a", "b", "own-C"}}
 	_, err := run.Begin(f.dir)
 	f.must(err)
 	for _, name := range run.Scenarios {
@@ -384,14 +385,14 @@ func TestTheGateSaysWhatACopyLacks(t *testing.T) {
 	f := newProofsFolder(t)
 	f.run("ab")
 	f.run("c")
-	f.must(os.RemoveAll(filepath.Join(f.dir, reports.RunsFolder)))
+	f.must(os.RemoveAll(filepath.Join(f.dir, outdir.RunsFolder)))
 	f.gate(exitOK, "run r1, 2 bundles")
 	f.run("b")
-	f.must(os.RemoveAll(filepath.Join(f.dir, reports.RunsFolder)))
+	f.must(os.RemoveAll(filepath.Join(f.dir, outdir.RunsFolder)))
 	f.gate(exitInconclusive, "b: Its bundle is missing")
 	f.run("ab")
-	f.must(os.Remove(filepath.Join(f.dir, reports.JournalFile)))
-	f.gate(exitOK, reports.JournalFile+" is missing")
+	f.must(os.Remove(filepath.Join(f.dir, outdir.JournalFile)))
+	f.gate(exitOK, outdir.JournalFile+" is missing")
 }
 
 func TestPruningKeepsTheFailureOfAFolderWithoutAJournal(t *testing.T) {
@@ -410,7 +411,7 @@ func (f *proofsFolder) prune() {
 	f.run("Z", ofAnotherBinary)
 	f.must(os.Truncate(write(f.T, "", f.dir, "z", "large"), 3<<30)) // sparse
 	f.run("z", ofAnotherBinary)
-	large, err := filepath.Glob(filepath.Join(f.dir, reports.RunsFolder, "*", "z", "large"))
+	large, err := filepath.Glob(filepath.Join(f.dir, outdir.RunsFolder, "*", "z", "large"))
 	f.must(err)
 	f.must(os.Remove(large[0]))
 }
@@ -438,10 +439,10 @@ func TestShardsInOneFolderFormOneRun(t *testing.T) {
 
 // shard runs one scenario of a run that plans a and b.
 func (f *proofsFolder) shard(id, part, letter string) {
-	run := reports.Run{Info: reports.RunInfo{ID: id, Started: time.Now(), Shard: part},
+	run := outdir.Run{Info: reports.RunInfo{ID: id, Started: time.Now(), Shard: part},
 		Plan: reports.Plan{Run: id, Scenarios: []string{"a", "b"}}, Scenarios: []string{strings.ToLower(letter)}}
 	_, err := run.Begin(f.dir)
 	f.must(err)
 	f.play(run, letter)
-	f.must(reports.WriteIndex(f.dir, run.Info))
+	f.must(outdir.WriteIndex(f.dir, run.Info))
 }

@@ -9,6 +9,7 @@ import (
 
 	"github.com/unibus/unibus/reports"
 	"github.com/unibus/unibus/reports/internal/journal"
+	"github.com/unibus/unibus/reports/outdir"
 )
 
 // The gate decides from one run, the judged run, whether a build may be released. An attempt is one execution of one
@@ -124,11 +125,11 @@ func (g Gate) checkAttempts(d *Decision, c Choice, run judgedRun) {
 }
 
 // note adds a note about an attempt. format takes the scenario and the result of whenAndWhere.
-func (d *Decision) note(format string, a reports.Attempt) {
+func (d *Decision) note(format string, a outdir.Attempt) {
 	d.Notes = append(d.Notes, fmt.Sprintf(format, a.Scenario, whenAndWhere(a))+".")
 }
 
-func whenAndWhere(a reports.Attempt) string {
+func whenAndWhere(a outdir.Attempt) string {
 	facts := a.Started.UTC().Format(time.RFC3339)
 	if a.Run.ID != "" {
 		facts += fmt.Sprintf(", run %s, seed %d", a.Run.ID, a.Run.Seed)
@@ -170,7 +171,7 @@ const (
 // settingsExplain reports whether a failed attempt used a setting that differs from both the default and the judged
 // run, or upgraded from another version. judgedProof is the judged run's proof of the same scenario. If it is nil, the
 // attempt is compared with all of that run's scenarios on the build under test.
-func (g Gate) settingsExplain(a reports.Attempt, judgedProof *reports.Proof, run judgedRun) bool {
+func (g Gate) settingsExplain(a outdir.Attempt, judgedProof *reports.Proof, run judgedRun) bool {
 	if judgedProof != nil && a.Settings.UpgradedFrom != judgedProof.Evidence.UpgradedFrom {
 		return true
 	}
@@ -202,7 +203,7 @@ func (c Choice) whyMissing(runID, scenario string) string {
 		if a.Evidence != "" && a.Dir == "" {
 			return fmt.Sprintf("Its bundle is missing, although the journal lists it with the outcome %q. A later run "+
 				"moves a bundle to the hidden folder %s, and pruning can delete it there. If this folder is a copy, "+
-				"copy %[2]s too (include-hidden-files in GitHub Actions).", a.Outcome, reports.RunsFolder)
+				"copy %[2]s too (include-hidden-files in GitHub Actions).", a.Outcome, outdir.RunsFolder)
 		}
 		break
 	}

@@ -20,6 +20,7 @@ import (
 	"github.com/unibus/unibus/reports/attest"
 	"github.com/unibus/unibus/reports/check"
 	"github.com/unibus/unibus/reports/history"
+	"github.com/unibus/unibus/reports/outdir"
 	"github.com/unibus/unibus/reports/stats"
 	"github.com/unibus/unibus/sut/knownbugs"
 )
@@ -117,7 +118,7 @@ type Gate struct {
 	Progress func(dir string) (done func())
 	// ResumeCommand returns the command that resumes a run in a folder, or "" if none can. If it is nil, the gate
 	// gives the command that the run has recorded.
-	ResumeCommand func(run reports.Run, folder string) string
+	ResumeCommand func(run outdir.Run, folder string) string
 }
 
 // Decide verifies every bundle and applies the policy.
@@ -131,7 +132,7 @@ func (g Gate) DecideOn(c Choice) Decision {
 		return d.conclude()
 	}
 	g.Policy = g.renamedPolicy()
-	run := reports.Consistent{SetsSync: g.SetsSync}
+	run := outdir.Consistent{SetsSync: g.SetsSync}
 	proofs := map[string]*reports.Proof{} // by scenario
 	var all []judgedBundle
 	for _, dir := range c.Dirs {
@@ -485,12 +486,12 @@ func Expand(args []string) ([]string, error) {
 }
 
 func bundlesOf(folder string) ([]string, error) {
-	if abs, err := filepath.Abs(folder); err == nil && filepath.Base(filepath.Dir(abs)) == reports.RunsFolder {
-		runs, err := reports.Runs(filepath.Dir(filepath.Dir(abs)))
+	if abs, err := filepath.Abs(folder); err == nil && filepath.Base(filepath.Dir(abs)) == outdir.RunsFolder {
+		runs, err := outdir.Runs(filepath.Dir(filepath.Dir(abs)))
 		if err != nil {
 			return nil, err
 		}
-		if i := slices.IndexFunc(runs, func(r reports.Run) bool { return r.Dir() == abs }); i >= 0 {
+		if i := slices.IndexFunc(runs, func(r outdir.Run) bool { return r.Dir() == abs }); i >= 0 {
 			return runs[i].Bundles(), nil
 		}
 	}
@@ -499,10 +500,10 @@ func bundlesOf(folder string) ([]string, error) {
 
 func checkListed(folder string) error {
 	below, noBundles := reports.Bundles(folder)
-	listed, noIndex := reports.Listed(folder)
+	listed, noIndex := outdir.Listed(folder)
 	for _, name := range listed {
 		if full := filepath.Join(folder, name); !slices.Contains(below, full) {
-			return fmt.Errorf("%s is missing; %s lists it", full, filepath.Join(folder, reports.IndexJSON))
+			return fmt.Errorf("%s is missing; %s lists it", full, filepath.Join(folder, outdir.IndexJSON))
 		}
 	}
 	return cmp.Or(noBundles, noIndex)

@@ -16,6 +16,7 @@ import (
 	"github.com/unibus/unibus/reports/check"
 	"github.com/unibus/unibus/reports/gate"
 	"github.com/unibus/unibus/reports/history"
+	"github.com/unibus/unibus/reports/outdir"
 	"github.com/unibus/unibus/reports/stats"
 )
 
@@ -344,7 +345,7 @@ func TestExpand(t *testing.T) {
 	out := t.TempDir()
 	a := testRun(t, out, plan("a", "b"), "a", 0, nil)
 	b := testRun(t, out, plan("a", "b"), "b", 0, nil)
-	must(t, reports.WriteIndex(out, reports.RunInfo{}))
+	must(t, outdir.WriteIndex(out, reports.RunInfo{}))
 	if got, err := gate.Expand([]string{out, a}); err != nil || fmt.Sprint(got) != fmt.Sprint([]string{a, b, a}) {
 		t.Errorf("got %v, %v", got, err)
 	}

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/unibus/unibus/reports"
+	"github.com/unibus/unibus/reports/outdir"
 )
 
 // This file chooses which run of an output folder the gate evaluates: the judged run. The choice depends on what each
@@ -20,14 +21,14 @@ import (
 //
 // The gate decides whether a build may be released, according to a Policy. Each execution of a scenario (an
 // attempt) leaves a bundle, a folder with its evidence and verdict. An output folder has the latest bundles at its
-// top, the earlier runs in the hidden reports.RunsFolder, and a journal that lists every attempt.
+// top, the earlier runs in the hidden outdir.RunsFolder, and a journal that lists every attempt.
 
 // A Choice is the gate's input: the bundles of the judged run, and all attempts recorded in the same folders.
 type Choice struct {
 	Dirs []string // the bundles of the judged run
 
-	attempts []reports.Attempt // of all runs, oldest first
-	runID    string            // of the judged run, if a folder records it
+	attempts []outdir.Attempt // of all runs, oldest first
+	runID    string           // of the judged run, if a folder records it
 	// notBefore is when the judged run started, if a folder records that. An earlier run may have had the same ID.
 	notBefore      time.Time
 	notes          []string // remarks for the user about the choice
@@ -45,13 +46,13 @@ func (g Gate) Choose(args []string) (Choice, error) {
 		}
 	}
 	var err error
-	c.attempts, err = reports.Attempts(outputFolders(args)...)
+	c.attempts, err = outdir.Attempts(outputFolders(args)...)
 	return c, err
 }
 
 // chooseFrom adds the judged run of one folder to c.
 func (g Gate) chooseFrom(c *Choice, folder string) error {
-	runs, runsErr := reports.Runs(folder)
+	runs, runsErr := outdir.Runs(folder)
 	if len(runs) > 0 {
 		if err := checkListed(folder); err != nil { // every bundle in the folder's index must be present
 			return err
@@ -59,7 +60,7 @@ func (g Gate) chooseFrom(c *Choice, folder string) error {
 		g.chooseRecorded(c, folder, runs)
 		return nil
 	}
-	// The folder has no readable run records (in reports.RunsFolder). Expand lists its bundles, and an error from Expand
+	// The folder has no readable run records (in outdir.RunsFolder). Expand lists its bundles, and an error from Expand
 	// takes precedence over runsErr.
 	dirs, err := Expand([]string{folder})
 	if err != nil {
@@ -76,7 +77,7 @@ func (g Gate) chooseFrom(c *Choice, folder string) error {
 }
 
 // chooseRecorded adds the judged run to c, for a folder that has run records. runs must be sorted newest first.
-func (g Gate) chooseRecorded(c *Choice, folder string, runs []reports.Run) {
+func (g Gate) chooseRecorded(c *Choice, folder string, runs []outdir.Run) {
 	chosen := g.renamedPolicy().newestPlanned(runs) // renamedPolicy translates outdated scenario names
 	run := runs[chosen]
 	c.Dirs = append(c.Dirs, run.Bundles()...)
@@ -88,11 +89,11 @@ func (g Gate) chooseRecorded(c *Choice, folder string, runs []reports.Run) {
 	if chosen > 0 {
 		c.notes = append(c.notes, fmt.Sprintf("The gate checked run %s, see %s. It is the newest run that planned every "+
 			"scenario that the policy requires.",
-			run.Info.ID, filepath.Join(run.Dir(), reports.IndexHTML)))
+			run.Info.ID, filepath.Join(run.Dir(), outdir.IndexHTML)))
 	}
 	if !hasJournal(folder) {
 		c.notes = append(c.notes, fmt.Sprintf("%s is missing, so the gate knows only the attempts that have a bundle.",
-			filepath.Join(folder, reports.JournalFile)))
+			filepath.Join(folder, outdir.JournalFile)))
 	}
 	if !run.Resumable() {
 		return
@@ -106,14 +107,14 @@ func (g Gate) chooseRecorded(c *Choice, folder string, runs []reports.Run) {
 	}
 }
 
-// chooseFromJournal handles a copy of an output folder that lacks [reports.RunsFolder], as a CI artifact may. The
+// chooseFromJournal handles a copy of an output folder that lacks [outdir.RunsFolder], as a CI artifact may. The
 // top-level bundles can belong to several runs, and the journal says which run wrote each.
 func (g Gate) chooseFromJournal(c *Choice, folder string, dirs []string) error {
-	attempts, err := reports.Attempts(folder)
+	attempts, err := outdir.Attempts(folder)
 	if err != nil {
 		return err
 	}
-	var runs []reports.Run // the newest first
+	var runs []outdir.Run // the newest first
 	bundles := map[string][]string{}
 	for _, a := range slices.Backward(attempts) {
 		if !slices.Contains(dirs, a.Dir) {
@@ -141,8 +142,8 @@ func (g Gate) chooseFromJournal(c *Choice, folder string, dirs []string) error {
 
 // runOf reconstructs the run of an attempt whose bundle is present. If the bundle is damaged, the run has no plan. It
 // then satisfies plannedBy, so the gate can choose it and report the damage.
-func runOf(present reports.Attempt, all []reports.Attempt) reports.Run {
-	run := reports.Run{Info: reports.RunInfo{ID: present.Run.ID}}
+func runOf(present outdir.Attempt, all []outdir.Attempt) outdir.Run {
+	run := outdir.Run{Info: reports.RunInfo{ID: present.Run.ID}}
 	if p, err := reports.ReadProof(present.Dir); err == nil {
 		run.Plan = p.Evidence.Plan
 	}
@@ -165,11 +166,11 @@ func outputFolders(args []string) []string {
 			folder = filepath.Join(folder, "..")
 		}
 		abs, err := filepath.Abs(folder)
-		if err == nil && filepath.Base(filepath.Dir(abs)) == reports.RunsFolder { // the folder of an earlier run
+		if err == nil && filepath.Base(filepath.Dir(abs)) == outdir.RunsFolder { // the folder of an earlier run
 			folder = filepath.Join(folder, "..", "..")
 		}
 		// A bundle that was copied on its own can be anywhere, and the folders next to it are unrelated.
-		copiedAlone := isBundle && !hasJournal(folder) && !exists(filepath.Join(folder, reports.RunsFolder))
+		copiedAlone := isBundle && !hasJournal(folder) && !exists(filepath.Join(folder, outdir.RunsFolder))
 		if !copiedAlone && !slices.Contains(folders, folder) {
 			folders = append(folders, folder)
 		}
@@ -177,7 +178,7 @@ func outputFolders(args []string) []string {
 	return folders
 }
 
-func hasJournal(folder string) bool { return exists(filepath.Join(folder, reports.JournalFile)) }
+func hasJournal(folder string) bool { return exists(filepath.Join(folder, outdir.JournalFile)) }
 
 func exists(path string) bool {
 	_, err := os.Lstat(path)
@@ -185,12 +186,12 @@ func exists(path string) bool {
 }
 
 // newestPlanned returns the index of the judged run in runs, which must be sorted newest first.
-func (p Policy) newestPlanned(runs []reports.Run) int {
+func (p Policy) newestPlanned(runs []outdir.Run) int {
 	return max(slices.IndexFunc(runs, p.plannedBy), 0) // the newest run if none planned enough
 }
 
 // plannedBy reports whether r planned everything that the policy requires. It is true if r's plan is unknown.
-func (p Policy) plannedBy(r reports.Run) bool {
+func (p Policy) plannedBy(r outdir.Run) bool {
 	required := slices.Clone(p.Require)
 	if p.RequireDefaults {
 		required = append(required, r.Plan.Defaults...)
@@ -208,7 +209,7 @@ func (p Policy) plannedBy(r reports.Run) bool {
 
 // plannedNames returns the scenarios and families (groups of scenarios) that a policy can require of a run. It
 // includes the scenarios that the run asked for but could not plan for the build.
-func plannedNames(r reports.Run) []string {
+func plannedNames(r outdir.Run) []string {
 	return slices.Concat(r.Plan.Scenarios, r.Families, slices.Collect(maps.Keys(r.Plan.LeftOut)))
 }
 
@@ -220,7 +221,7 @@ func Judgeable(args []string) ([]string, error) {
 		return nil, err
 	}
 	for _, folder := range args {
-		runs, err := reports.Runs(folder)
+		runs, err := outdir.Runs(folder)
 		if err != nil {
 			return nil, err
 		}
@@ -236,7 +237,7 @@ func Judgeable(args []string) ([]string, error) {
 
 // strictestPolicy returns a policy that requires everything r planned. If a later run meets even this policy, the gate
 // prefers that later run under every policy.
-func strictestPolicy(r reports.Run) Policy {
+func strictestPolicy(r outdir.Run) Policy {
 	return Policy{
 		Require:            plannedNames(r),
 		RequireDefaults:    Policy{RequireDefaults: true}.plannedBy(r),

@@ -12,6 +12,7 @@ import (
 	"syscall"
 
 	"github.com/unibus/unibus/reports"
+	"github.com/unibus/unibus/reports/outdir"
 	"github.com/unibus/unibus/sut/base/await"
 	"github.com/unibus/unibus/sut/base/proc"
 )
@@ -88,7 +89,7 @@ func WithLock(dir string, do func() error) error {
 	}
 	defer func() { _ = lock.Close() }() // nothing was written
 	err = do()
-	return errors.Join(err, reports.CollectAttempts(dir, dir))
+	return errors.Join(err, outdir.CollectAttempts(dir, dir))
 }
 
 // checkOut makes the output folder. It refuses one in which the run would replace files that are
@@ -104,8 +105,8 @@ func (s *session) checkOut() error {
 	if err := errors.Join(probe.Close(), os.Remove(probe.Name())); err != nil {
 		return fmt.Errorf("write to the folder for proofs: %w", err)
 	}
-	for _, name := range []string{reports.IndexHTML, reports.IndexMarkdown} {
-		if exists(filepath.Join(s.cfg.OutDir, name)) && !exists(filepath.Join(s.cfg.OutDir, reports.IndexJSON)) {
+	for _, name := range []string{outdir.IndexHTML, outdir.IndexMarkdown} {
+		if exists(filepath.Join(s.cfg.OutDir, name)) && !exists(filepath.Join(s.cfg.OutDir, outdir.IndexJSON)) {
 			return fmt.Errorf("%s holds a file %s that this program did not write; name another folder with --out",
 				s.cfg.OutDir, name)
 		}
@@ -125,7 +126,7 @@ func (s *session) checkOut() error {
 func (s *session) bundleDirs() (dirs []string) {
 	for _, sc := range s.list {
 		dir := filepath.Join(s.cfg.OutDir, sc.Name)
-		dirs = append(dirs, dir, dir+reports.StalledSuffix)
+		dirs = append(dirs, dir, dir+outdir.StalledSuffix)
 	}
 	return dirs
 }

@@ -14,6 +14,7 @@ import (
 	"github.com/dustin/go-humanize/english"
 
 	"github.com/unibus/unibus/reports"
+	"github.com/unibus/unibus/reports/outdir"
 	"github.com/unibus/unibus/reports/text"
 	"github.com/unibus/unibus/scenarios"
 	"github.com/unibus/unibus/scenarios/engine"
@@ -27,7 +28,7 @@ const fewProofs = 3
 func (s *session) report(ctx context.Context, runErr error, took time.Duration) ([]reports.Proof, error) {
 	proofs, missing := s.readProofs()
 	info := s.info()
-	idxErr := reports.WriteIndex(s.cfg.OutDir, info)
+	idxErr := outdir.WriteIndex(s.cfg.OutDir, info)
 	result, resume := verdict(ctx, s, proofs, missing, errors.Join(runErr, idxErr)), ""
 	if result != nil {
 		resume = s.resumeHint()
@@ -44,14 +45,14 @@ func (s *session) report(ctx context.Context, runErr error, took time.Duration) 
 		}
 		_, _ = fmt.Fprintln(s.out)
 		_ = reports.PrintTable(s.out, proofs, detail)
-		page := reports.IndexHTML
+		page := outdir.IndexHTML
 		if len(proofs) == 1 {
 			page = filepath.Join(proofs[0].Evidence.Scenario, reports.ReportFile)
 		}
 		_, _ = fmt.Fprintln(s.out)
 		for _, p := range s.stalledProofs() {
 			printWrapped(s.out, "", fmt.Sprintf("%s ran twice. Its first run is inconclusive, and kept in %s: %s",
-				p.Evidence.Scenario, filepath.Join(s.opts.Out, p.Evidence.Scenario+reports.StalledSuffix), text.OneLine(p.Why)))
+				p.Evidence.Scenario, filepath.Join(s.opts.Out, p.Evidence.Scenario+outdir.StalledSuffix), text.OneLine(p.Why)))
 			_, _ = fmt.Fprintln(s.out)
 		}
 		_ = reports.PrintHeadline(s.out, s.withMissing(proofs))
@@ -151,7 +152,7 @@ func (s *session) readProofs() (proofs []reports.Proof, missing []string) {
 // stalledProofs returns the first runs of the scenarios that were repeated.
 func (s *session) stalledProofs() (proofs []reports.Proof) {
 	for _, sc := range s.list {
-		if p, err := reports.ReadProof(filepath.Join(s.cfg.OutDir, sc.Name+reports.StalledSuffix)); err == nil {
+		if p, err := reports.ReadProof(filepath.Join(s.cfg.OutDir, sc.Name+outdir.StalledSuffix)); err == nil {
 			proofs = append(proofs, p)
 		}
 	}

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/unibus/unibus/reports"
+	"github.com/unibus/unibus/reports/outdir"
 	"github.com/unibus/unibus/scenarios"
 	"github.com/unibus/unibus/scenarios/engine"
 	"github.com/unibus/unibus/sut/cluster"
@@ -18,7 +19,7 @@ import (
 // list of scenarios, and each of them leaves a bundle (a directory of evidence) in the output folder. A session is one
 // invocation of chaos, so a resumed run has several sessions.
 
-// A request holds a run's options and the digests of its inputs. It is stored in [reports.Run.Request], so that
+// A request holds a run's options and the digests of its inputs. It is stored in [outdir.Run.Request], so that
 // --resume can restore the options and detect changed inputs.
 type request struct {
 	Scenarios   string              `json:"scenarios,omitempty"`
@@ -76,7 +77,7 @@ func absIfExists(path string) string {
 }
 
 // recordRunStart records the run in the output folder, and moves away earlier bundles that the run would overwrite (see
-// [reports.Run]). For a resumed run it reopens the existing record instead.
+// [outdir.Run]). For a resumed run it reopens the existing record instead.
 func (s *session) recordRunStart() (err error) {
 	if err := s.checkOut(); err != nil { // validate the output folder again: the builds can take minutes
 		return err
@@ -84,7 +85,7 @@ func (s *session) recordRunStart() (err error) {
 	if s.opts.resumed != nil {
 		return s.reopen()
 	}
-	run := reports.Run{Info: s.info(), Plan: s.cfg.Plan}
+	run := outdir.Run{Info: s.info(), Plan: s.cfg.Plan}
 	for _, sc := range s.list {
 		run.Scenarios = append(run.Scenarios, sc.Name)
 	}

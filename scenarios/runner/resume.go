@@ -14,6 +14,7 @@ import (
 	"strings"
 
 	"github.com/unibus/unibus/reports"
+	"github.com/unibus/unibus/reports/outdir"
 	"github.com/unibus/unibus/scenarios/engine"
 	"github.com/unibus/unibus/scenarios/internal/run/backend"
 )
@@ -28,7 +29,7 @@ import (
 
 // A resumption identifies the earlier run that a session continues.
 type resumption struct {
-	run      reports.Run
+	run      outdir.Run
 	original request  // the options with which the run began
 	lock     *os.File // the output folder's lock
 	// allShards means that the user named no shard. The session then resumes every shard that shares the folder.
@@ -42,7 +43,7 @@ type resumption struct {
 // that SUT may name the same binary in another way, and Procs may differ. The results are the same as for [Run], but no
 // proofs are returned if the run was of a file.
 func Resume(ctx context.Context, o *Options, out io.Writer) (_ []reports.Proof, err error) {
-	if !exists(filepath.Join(o.Out, reports.RunsFolder)) {
+	if !exists(filepath.Join(o.Out, outdir.RunsFolder)) {
 		return nil, errNoRun(o.Out)
 	}
 	r := &resumption{}
@@ -69,11 +70,11 @@ func errNoRun(dir string) error {
 
 // loadRun loads the run to resume, and checks that the same chaos program began it.
 func (r *resumption) loadRun(o *Options) error {
-	runs, err := reports.Runs(o.Out)
+	runs, err := outdir.Runs(o.Out)
 	if err != nil {
 		return err
 	}
-	i := slices.IndexFunc(runs, func(run reports.Run) bool { return o.RunID == "" || run.Info.ID == o.RunID })
+	i := slices.IndexFunc(runs, func(run outdir.Run) bool { return o.RunID == "" || run.Info.ID == o.RunID })
 	if i < 0 || runs[i].Request == nil {
 		return errNoRun(o.Out)
 	}
@@ -201,7 +202,7 @@ func (s *session) pendingScenarios() []engine.Scenario {
 // resumeHint returns the command that resumes the run, or "" if there is nothing to resume.
 func (s *session) resumeHint() string {
 	// runs[0] is the newest run. An error is ignored here, because writing the index reports it.
-	if runs, _ := reports.Runs(s.cfg.OutDir); len(runs) > 0 && runs[0].Resumable() {
+	if runs, _ := outdir.Runs(s.cfg.OutDir); len(runs) > 0 && runs[0].Resumable() {
 		return ResumeCommand(runs[0], s.opts.Out)
 	}
 	return ""

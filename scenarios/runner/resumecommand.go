@@ -5,7 +5,7 @@ import (
 	"os"
 	"path/filepath"
 
-	"github.com/unibus/unibus/reports"
+	"github.com/unibus/unibus/reports/outdir"
 	"github.com/unibus/unibus/scenarios/internal/plan"
 	"github.com/unibus/unibus/sut/cluster/program"
 )
@@ -15,7 +15,7 @@ import (
 // ResumeCommand returns the command that resumes a run in the output folder out. The command works from the current
 // directory, even if the folder has been moved since the run began. ResumeCommand returns "" if the run cannot be
 // resumed because a different chaos program began it.
-func ResumeCommand(run reports.Run, out string) string {
+func ResumeCommand(run outdir.Run, out string) string {
 	var asked request // the options with which the run began
 	// Harness describes this program. Its argument, the version, does not affect the digest.
 	if json.Unmarshal(run.Request, &asked) != nil || asked.Harness != Harness("").Digest {

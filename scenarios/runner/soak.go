@@ -15,6 +15,7 @@ import (
 	"github.com/dustin/go-humanize/english"
 
 	"github.com/unibus/unibus/reports"
+	"github.com/unibus/unibus/reports/outdir"
 	"github.com/unibus/unibus/reports/stats"
 	"github.com/unibus/unibus/reports/text"
 	"github.com/unibus/unibus/scenarios"
@@ -160,12 +161,12 @@ func runRound(ctx context.Context, o Options, seed uint64) Round {
 // KeepIndex deletes everything in the output folder dir except the journal and the index, which has the timings for
 // 'chaos compare'. It deletes nothing if the folder also holds earlier runs.
 func KeepIndex(dir string) error {
-	if runs, err := reports.Runs(dir); err != nil || len(runs) > 1 {
+	if runs, err := outdir.Runs(dir); err != nil || len(runs) > 1 {
 		return err // an earlier run may have failed, and its evidence must stay
 	}
 	files, err := os.ReadDir(dir)
 	for _, f := range files {
-		if f.Name() != reports.IndexJSON && f.Name() != reports.JournalFile {
+		if f.Name() != outdir.IndexJSON && f.Name() != outdir.JournalFile {
 			err = errors.Join(err, os.RemoveAll(filepath.Join(dir, f.Name())))
 		}
 	}

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/unibus/unibus/reports"
+	"github.com/unibus/unibus/reports/outdir"
 	"github.com/unibus/unibus/scenarios"
 	"github.com/unibus/unibus/scenarios/engine"
 	"github.com/unibus/unibus/scenarios/internal/catalogue/label"
@@ -55,7 +56,7 @@ func TestEarlySummaryShowsAStalledAttemptUntilItsRerunEnds(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if err := os.Rename(dir, dir+reports.StalledSuffix); err != nil {
+	if err := os.Rename(dir, dir+outdir.StalledSuffix); err != nil {
 		t.Fatal(err)
 	}
 	wantOnly(first)

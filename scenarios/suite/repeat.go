@@ -7,11 +7,12 @@ import (
 	"path/filepath"
 
 	"github.com/unibus/unibus/reports"
+	"github.com/unibus/unibus/reports/outdir"
 	"github.com/unibus/unibus/scenarios/engine"
 )
 
 // Repeat reruns a scenario, with no other cluster running, if its proof says that the machine stalled. It keeps the
-// first bundle under a name ending in [reports.StalledSuffix]. A rerun is never repeated. The returned proof is nil
+// first bundle under a name ending in [outdir.StalledSuffix]. A rerun is never repeated. The returned proof is nil
 // if no rerun was needed.
 func Repeat(ctx context.Context, s engine.Scenario, set engine.Settings) (*reports.Proof, error) {
 	dir := filepath.Join(set.OutDir, s.Name)
@@ -24,7 +25,7 @@ func Repeat(ctx context.Context, s engine.Scenario, set engine.Settings) (*repor
 		return nil, err
 	}
 	defer leave()
-	if err := os.Rename(dir, dir+reports.StalledSuffix); err != nil {
+	if err := os.Rename(dir, dir+outdir.StalledSuffix); err != nil {
 		return nil, fmt.Errorf("keep the stalled bundle: %w", err)
 	}
 	set.Repeats = first.EvidenceDigest

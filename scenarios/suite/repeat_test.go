@@ -10,6 +10,7 @@ import (
 	"github.com/unibus/unibus/reports"
 	"github.com/unibus/unibus/reports/check"
 	"github.com/unibus/unibus/reports/history"
+	"github.com/unibus/unibus/reports/outdir"
 	"github.com/unibus/unibus/scenarios/engine"
 	"github.com/unibus/unibus/scenarios/internal/base/queue"
 	"github.com/unibus/unibus/scenarios/internal/enginetest"
@@ -59,7 +60,7 @@ func TestOnlyAStalledRunIsRepeatedAndOnlyOnce(t *testing.T) {
 				repeat, err := suite.Repeat(t.Context(), s, set)
 				g.Expect(err).NotTo(HaveOccurred())
 				g.Expect(repeat.Replaces(first)).To(BeTrue())
-				g.Expect(reports.ReadProof(dir + reports.StalledSuffix)).To(HaveField("EvidenceDigest", first.EvidenceDigest))
+				g.Expect(reports.ReadProof(dir + outdir.StalledSuffix)).To(HaveField("EvidenceDigest", first.EvidenceDigest))
 			}
 			g.Expect(suite.Repeat(t.Context(), s, set)).To(BeNil())
 			g.Expect(reports.ReadProof(dir)).To(HaveField("Status", c.want))

@@ -9,6 +9,7 @@ import (
 
 	"github.com/unibus/unibus/reports"
 	"github.com/unibus/unibus/reports/history"
+	"github.com/unibus/unibus/reports/outdir"
 )
 
 // Outputs judges a run, and returns every report about it as a reader sees its text.
@@ -19,7 +20,7 @@ func Outputs(t T, h *history.History, ev reports.Evidence) (reports.Proof, map[s
 	p := Finish(t, dir)
 	_, err := reports.Verify(dir)
 	must(t, err)
-	must(t, reports.WriteIndex(out, reports.RunInfo{ID: ev.Plan.Run}))
+	must(t, outdir.WriteIndex(out, reports.RunInfo{ID: ev.Plan.Run}))
 	matrix, err := reports.Matrix{Columns: []reports.MatrixColumn{{Build: "b", Proofs: []reports.Proof{p}}}}.HTML()
 	must(t, err)
 	junit := Read(t, filepath.Join(dir, reports.JUnitFile))
@@ -28,8 +29,8 @@ func Outputs(t T, h *history.History, ev reports.Evidence) (reports.Proof, map[s
 		"headline": strings.Join(strings.Fields(reports.Headline([]reports.Proof{p})), " ")}
 	for name, b := range map[string][]byte{"matrix": matrix, "junit": junit,
 		"report":  Read(t, filepath.Join(dir, reports.ReportFile)),
-		"index":   Read(t, filepath.Join(out, reports.IndexHTML)),
-		"summary": []byte(strings.ReplaceAll(string(Read(t, filepath.Join(out, reports.IndexMarkdown))), `\`, "")),
+		"index":   Read(t, filepath.Join(out, outdir.IndexHTML)),
+		"summary": []byte(strings.ReplaceAll(string(Read(t, filepath.Join(out, outdir.IndexMarkdown))), `\`, "")),
 	} {
 		if strings.Contains(string(b), "<img") {
 			t.Errorf("%s: text became markup", name)

@@ -7,7 +7,7 @@
 //
 // An attempt is one execution of a scenario. The journal logs all attempts, so that 'chaos gate' knows what was run
 // before it approves a build. If an attempt is inconclusive only because the machine stalled, its bundle is set aside
-// under a name with [reports.StalledSuffix], and the scenario is rerun once. That happens at the end of the run
+// under a name with [outdir.StalledSuffix], and the scenario is rerun once. That happens at the end of the run
 // ([Executor.RerunAllStalled], for built-in scenarios only), or when the run is resumed ([Executor.Run]).
 package executor
 
@@ -24,6 +24,7 @@ import (
 	"time"
 
 	"github.com/unibus/unibus/reports"
+	"github.com/unibus/unibus/reports/outdir"
 	"github.com/unibus/unibus/scenarios/engine"
 	"github.com/unibus/unibus/scenarios/internal/run/admit"
 	"github.com/unibus/unibus/scenarios/internal/run/backend"
@@ -75,14 +76,14 @@ func Simulator(ctx context.Context, cfg suite.Config, log io.Writer) (r *simulat
 // Run runs a scenario, writes its bundle and removes its cluster. An error means that the harness failed; a failed
 // scenario is reported in the proof. progress may be nil.
 //
-// A resumed run already has some bundles (see [reports.Run.Reopen]). If the scenario has one, Run only returns its
+// A resumed run already has some bundles (see [outdir.Run.Reopen]). If the scenario has one, Run only returns its
 // proof. If an inconclusive attempt was set aside, Run reruns the scenario with the machine to itself.
 func (x Executor) Run(ctx context.Context, s engine.Scenario, progress func(engine.Progress)) (reports.Proof, error) {
 	dir := filepath.Join(x.Config.OutDir, s.Name)
 	if reports.IsBundle(dir) {
 		return x.existingProof(dir)
 	}
-	if stalledAttempt, err := reports.ReadProof(dir + reports.StalledSuffix); err == nil && !x.OldRelease {
+	if stalledAttempt, err := reports.ReadProof(dir + outdir.StalledSuffix); err == nil && !x.OldRelease {
 		x.rerunOfDigest = stalledAttempt.EvidenceDigest
 		s.Load = engine.Exclusive
 	}
@@ -145,7 +146,7 @@ func (x Executor) record(s engine.Scenario, run func() (reports.Proof, error)) (
 	if s.Mode.NegativeControl { // a negative control runs against plain nats-server
 		build = cfg.NATSServer
 	}
-	return reports.RecordAttempt(cfg.OutDir, reports.Evidence{
+	return outdir.RecordAttempt(cfg.OutDir, reports.Evidence{
 		Plan:     reports.Plan{Run: cmp.Or(cfg.Plan.Run, cfg.RunID)},
 		Scenario: s.Name,
 		Family:   s.Family,

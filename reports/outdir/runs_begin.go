@@ -1,4 +1,4 @@
-package reports
+package outdir
 
 import (
 	"errors"
@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/unibus/unibus/reports"
 	"github.com/unibus/unibus/reports/text"
 )
 
@@ -24,7 +25,7 @@ import (
 const suiteLog = "ginkgo.log"
 
 // suiteFiles are the files that a Ginkgo run writes in addition to its bundles and its index.
-var suiteFiles = []string{JUnitFile, suiteLog}
+var suiteFiles = []string{reports.JUnitFile, suiteLog}
 
 // Begin records r as the newest run of the output folder out, which the caller must have locked. It moves away the
 // bundles that r would overwrite, and prunes earlier runs that exceed the limits. notes describes both for the user.
@@ -121,13 +122,13 @@ func moveBundlesToRuns(out string, runs []Run, scenarios []string) (notes []stri
 	for i, r := range runs {
 		names := slices.DeleteFunc(folderNames(r.Scenarios...), func(name string) bool {
 			needed := len(scenarios) == 0 || slices.Contains(scenarios, strings.TrimSuffix(name, StalledSuffix))
-			return !needed || !r.owns(name) || !IsBundle(filepath.Join(out, name))
+			return !needed || !r.owns(name) || !reports.IsBundle(filepath.Join(out, name))
 		})
 		if len(names) > 0 {
 			notes = append(notes, fmt.Sprintf("moved %s of an earlier run to %s", text.Plural(len(names), "bundle"), r.Dir()))
 		}
 		newest := i == 0
-		if newest && Exists(filepath.Join(out, suiteLog)) { // Ginkgo's files belong to the newest run
+		if newest && reports.Exists(filepath.Join(out, suiteLog)) { // Ginkgo's files belong to the newest run
 			names = append(names, suiteFiles...)
 		}
 		archived := r.result.Summary != ""
@@ -144,10 +145,10 @@ func moveBundlesToRuns(out string, runs []Run, scenarios []string) (notes []stri
 // removeIndex deletes the previous run's index. If the new run is killed, that index would otherwise be taken for its
 // result.
 func removeIndex(out string) error {
-	if !Exists(filepath.Join(out, IndexJSON)) {
+	if !reports.Exists(filepath.Join(out, IndexJSON)) {
 		return nil
 	}
-	return RemoveFiles(out, IndexHTML, IndexMarkdown, IndexJSON)
+	return reports.RemoveFiles(out, IndexHTML, IndexMarkdown, IndexJSON)
 }
 
 // moveAll moves the named entries between two folders, skipping those that do not exist.
@@ -163,16 +164,16 @@ func moveAll(names []string, from, to string) error {
 // archive stores the run's result in its record, and writes an index page into the run's folder.
 func (r Run) archive() error {
 	x := newIndex(r.Dir(), r.Info, r.Bundles())
-	r.result = runResult{x.Summary, WorstStatus(x.Proofs())}
+	r.result = runResult{x.Summary, reports.WorstStatus(x.Proofs())}
 	// An inconclusive scenario that nevertheless shows a failure of the build counts as a failure.
-	if slices.ContainsFunc(x.Proofs(), Proof.Accuses) {
-		r.result.Status = StatusFail
+	if slices.ContainsFunc(x.Proofs(), reports.Proof.Accuses) {
+		r.result.Status = reports.StatusFail
 	}
-	page, err := ArchivedIndexPage(x)
+	page, err := reports.ArchivedIndexPage(x)
 	if err != nil {
 		return err
 	}
-	return errors.Join(WriteFile(filepath.Join(r.Dir(), IndexHTML), page), r.write())
+	return errors.Join(reports.WriteFile(filepath.Join(r.Dir(), IndexHTML), page), r.write())
 }
 
 // adoptUnrecorded creates run records for the top-level bundles that no record accounts for, such as the bundles of a
@@ -201,13 +202,13 @@ func reconstructRuns(out string, needed []string) ([]Run, error) {
 	if err != nil {
 		return nil, err
 	}
-	dirs, err := Bundles(out)
+	dirs, err := reports.Bundles(out)
 	if err != nil {
 		return nil, err
 	}
 	byID := map[string]Run{}
 	for _, dir := range dirs {
-		ev, evidenceErr := ReadEvidence(dir)
+		ev, evidenceErr := reports.ReadEvidence(dir)
 		name := filepath.Base(dir)
 		runID := ev.Plan.Run
 		namedAfterScenario := slices.Contains(folderNames(ev.Scenario), name)
@@ -227,9 +228,9 @@ func reconstructRuns(out string, needed []string) ([]Run, error) {
 }
 
 // include adds a bundle to a run that is being reconstructed. The earliest bundle supplies the run's details.
-func (r *Run) include(folder string, ev Evidence) {
+func (r *Run) include(folder string, ev reports.Evidence) {
 	if r.Scenarios == nil || ev.Started.Before(r.Info.Started) {
-		r.Info = RunInfo{ID: ev.Plan.Run, Seed: ev.Seed, Backend: ev.Env.Backend, Started: ev.Started}
+		r.Info = reports.RunInfo{ID: ev.Plan.Run, Seed: ev.Seed, Backend: ev.Env.Backend, Started: ev.Started}
 		r.Plan = ev.Plan
 	}
 	r.Scenarios = append(r.Scenarios, strings.TrimSuffix(folder, StalledSuffix))

@@ -1,10 +1,11 @@
-package reports
+package outdir
 
 import (
 	"cmp"
 	"encoding/json"
 	"fmt"
 
+	"github.com/unibus/unibus/reports"
 	"github.com/unibus/unibus/reports/history"
 )
 
@@ -13,17 +14,18 @@ import (
 
 const firstIndexFormat = "unibus-index/1"
 
-func readIndexFile(dir string) (Index, error) {
-	b, err := ReadSmall(dir, IndexJSON)
+func readIndexFile(dir string) (reports.Index, error) {
+	b, err := reports.ReadSmall(dir, IndexJSON)
 	if err != nil {
-		return Index{}, err
+		return reports.Index{}, err
 	}
-	if format := formatOf(b); format != "" && format != IndexFormat && format != firstIndexFormat {
-		return Index{}, fmt.Errorf("%w: %s is %q, this version reads %q", ErrFormat, IndexJSON, format, IndexFormat)
+	if format := formatOf(b); format != "" && format != reports.IndexFormat && format != firstIndexFormat {
+		return reports.Index{}, fmt.Errorf("%w: %s is %q, this version reads %q", reports.ErrFormat, IndexJSON, format,
+			reports.IndexFormat)
 	}
 	var f indexFile
 	if err := history.DecodeJSON(b, &f); err != nil {
-		return Index{}, fmt.Errorf("read %s: %w", IndexJSON, err)
+		return reports.Index{}, fmt.Errorf("read %s: %w", IndexJSON, err)
 	}
 	return f.current(), nil
 }
@@ -40,9 +42,9 @@ func formatOf(b []byte) string {
 }
 
 type indexFile struct {
-	Index
+	reports.Index
 	Info struct {
-		RunInfo
+		reports.RunInfo
 		LeftOut []string `json:"left_out,omitempty"` // now Missing
 		Planned []string `json:"planned,omitempty"`  // now Plan.Scenarios of the bundles
 	} `json:"run"`
@@ -50,11 +52,11 @@ type indexFile struct {
 }
 
 type indexEntryFile struct {
-	IndexEntry
+	reports.IndexEntry
 	Title string `json:"title"` // now Name
 }
 
-func indexFileOf(x Index) indexFile {
+func indexFileOf(x reports.Index) indexFile {
 	f := indexFile{Index: x, Bundles: []indexEntryFile{}}
 	f.Info.RunInfo, f.Info.LeftOut = x.Info, x.Info.Missing
 	for _, e := range x.Bundles {
@@ -66,7 +68,7 @@ func indexFileOf(x Index) indexFile {
 	return f
 }
 
-func (f indexFile) current() Index {
+func (f indexFile) current() reports.Index {
 	x := f.Index
 	x.Info = f.Info.RunInfo
 	if x.Info.Missing == nil {

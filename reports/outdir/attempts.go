@@ -1,4 +1,4 @@
-package reports
+package outdir
 
 import (
 	"crypto/rand"
@@ -6,6 +6,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/unibus/unibus/reports"
 	"github.com/unibus/unibus/reports/internal/journal"
 	"github.com/unibus/unibus/reports/text"
 )
@@ -24,12 +25,12 @@ const maxJournalReason = 400
 // RecordAttempt calls run, which writes one bundle to the output folder out, and appends the attempt to the folder's
 // journal before and after the call. planned describes the attempt as far as it is known in advance. If the first
 // line cannot be written, run is not called, because nothing would remember the attempt after a kill.
-func RecordAttempt(out string, planned Evidence, run func() (Proof, error)) (Proof, error) {
+func RecordAttempt(out string, planned reports.Evidence, run func() (reports.Proof, error)) (reports.Proof, error) {
 	planned.Started = time.Now().UTC()
 	attempt := unfinishedAttempt(planned)
 	attempt.ID = rand.Text()
 	if err := journal.Append(out, attempt); err != nil {
-		return Proof{}, err
+		return reports.Proof{}, err
 	}
 	proof, err := run()
 	if proof.EvidenceDigest != "" { // run has produced a verdict, even if it also returned an error
@@ -67,7 +68,7 @@ func CollectAttempts(out string, from ...string) error {
 }
 
 // unfinishedAttempt returns the journal line of an attempt that has no verdict yet. The caller sets its ID.
-func unfinishedAttempt(ev Evidence) journal.Attempt {
+func unfinishedAttempt(ev reports.Evidence) journal.Attempt {
 	return journal.Attempt{
 		Scenario: ev.Scenario,
 		Outcome:  journal.Unfinished,
@@ -77,13 +78,13 @@ func unfinishedAttempt(ev Evidence) journal.Attempt {
 		Binary:   ev.Build.Digest,
 		Backend:  ev.Env.Backend,
 		Settings: journal.Settings{Sync: ev.Build.Sync, FileSystem: ev.Build.FileSystem, UpgradedFrom: ev.UpgradedFrom},
-		Control:  ev.Variant != "" || strings.HasPrefix(ev.Doc, WithoutWorkaround), // its failure does not count
+		Control:  ev.Variant != "" || strings.HasPrefix(ev.Doc, reports.WithoutWorkaround), // its failure does not count
 		Bundle:   ev.Scenario,
 	}
 }
 
 // finishedAttempt returns the journal line of the attempt that produced p.
-func finishedAttempt(id string, p Proof) journal.Attempt {
+func finishedAttempt(id string, p reports.Proof) journal.Attempt {
 	a := unfinishedAttempt(p.Evidence)
 	a.ID = id
 	a.Evidence = p.EvidenceDigest
@@ -93,10 +94,10 @@ func finishedAttempt(id string, p Proof) journal.Attempt {
 		a.Outcome = journal.Failed
 	case p.Evidence.Interrupted:
 		a.Outcome = journal.Unfinished
-	case p.Status == StatusPass:
+	case p.Status == reports.StatusPass:
 		a.Outcome = journal.Passed
 		a.Why = ""
-	case p.Status == StatusNotRun:
+	case p.Status == reports.StatusNotRun:
 		a.Outcome = journal.NotRun
 	default:
 		a.Outcome = journal.Inconclusive

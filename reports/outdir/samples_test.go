@@ -1,4 +1,4 @@
-package reports_test
+package outdir_test
 
 import (
 	"encoding/json"
@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/unibus/unibus/reports"
+	"github.com/unibus/unibus/reports/outdir"
 )
 
 func TestReadSamples(t *testing.T) {
@@ -23,15 +24,15 @@ func TestReadSamples(t *testing.T) {
 		if err := os.Mkdir(sub, 0o750); err != nil {
 			t.Fatal(err)
 		}
-		if err := os.WriteFile(filepath.Join(sub, reports.IndexJSON), b, 0o600); err != nil {
+		if err := os.WriteFile(filepath.Join(sub, outdir.IndexJSON), b, 0o600); err != nil {
 			t.Fatal(err)
 		}
 	}
-	found, err := reports.ReadSamples(dir)
+	found, err := outdir.ReadSamples(dir)
 	if got := found[[2]string{"node-kill", "longest write gap"}]; err != nil || !slices.Equal(got, []float64{4, 0.1}) {
 		t.Errorf("%v, %v", found, err)
 	}
-	if _, err := reports.ReadSamples(t.TempDir()); err == nil {
+	if _, err := outdir.ReadSamples(t.TempDir()); err == nil {
 		t.Error("an empty folder was read")
 	}
 }

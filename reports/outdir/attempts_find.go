@@ -1,4 +1,4 @@
-package reports
+package outdir
 
 import (
 	"errors"
@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/unibus/unibus/reports"
 	"github.com/unibus/unibus/reports/internal/journal"
 )
 
@@ -122,7 +123,9 @@ func isFolder(parent string, e fs.DirEntry) bool {
 	return err == nil && info.IsDir()
 }
 
-func isBundleFile(e fs.DirEntry) bool { return e.Name() == HistoryFile || e.Name() == EvidenceFile }
+func isBundleFile(e fs.DirEntry) bool {
+	return e.Name() == reports.HistoryFile || e.Name() == reports.EvidenceFile
+}
 
 // An attemptSet combines what several journal lines and bundles say about the same attempt.
 type attemptSet struct {
@@ -158,13 +161,13 @@ func (s *attemptSet) add(line journal.Attempt) bool {
 
 // addBundle records the location of a bundle. If no journal lists the bundle, it also adds an attempt.
 func (s *attemptSet) addBundle(b foundBundle) {
-	if m, err := ReadManifest(b.dir); err == nil {
+	if m, err := reports.ReadManifest(b.dir); err == nil {
 		if journaled := s.byDigest[m.EvidenceDigest()]; journaled != nil { // the usual case; the proof need not be read
 			journaled.foundIn(b.dir)
 			return
 		}
 	}
-	if !IsSealed(b.dir) {
+	if !reports.IsSealed(b.dir) {
 		s.addUnsealed(b)
 		return
 	}
@@ -226,11 +229,11 @@ func (s *attemptSet) addUnsealed(b foundBundle) {
 // describeBundle returns what can be known of a bundle that has no verdict. Without readable evidence, that is only
 // the name of its folder and the time of the folder's last change.
 func describeBundle(b foundBundle) journal.Attempt {
-	ev, err := ReadEvidence(b.dir)
+	ev, err := reports.ReadEvidence(b.dir)
 	if err != nil {
 		// The folder is named after the scenario, with a suffix if the attempt was resumed or rerun.
 		name, _, _ := strings.Cut(filepath.Base(b.dir), unfinishedInfix)
-		ev = Evidence{Scenario: strings.TrimSuffix(name, StalledSuffix)}
+		ev = reports.Evidence{Scenario: strings.TrimSuffix(name, StalledSuffix)}
 		if info, err := os.Stat(b.dir); err == nil {
 			ev.Started = info.ModTime().UTC()
 		}
@@ -243,13 +246,13 @@ func describeBundle(b foundBundle) journal.Attempt {
 
 // readOrComputeProof returns a sealed bundle's proof. If the proof is missing or damaged, it recomputes the proof in
 // memory.
-func readOrComputeProof(dir string) (Proof, error) {
-	if proof, err := ReadProof(dir); err == nil {
+func readOrComputeProof(dir string) (reports.Proof, error) {
+	if proof, err := reports.ReadProof(dir); err == nil {
 		return proof, nil
 	}
-	sealed, err := Open(dir)
+	sealed, err := reports.Open(dir)
 	if err != nil {
-		return Proof{}, err
+		return reports.Proof{}, err
 	}
 	return sealed.Judge()
 }

@@ -1,4 +1,4 @@
-package reports
+package outdir
 
 import (
 	"encoding/json"
@@ -10,6 +10,8 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+
+	"github.com/unibus/unibus/reports"
 )
 
 // This file records which run wrote which bundles, so that several runs can share an output folder without destroying
@@ -36,9 +38,9 @@ const (
 // A top-level name belongs to the newest run that lists it. Each move is a single rename, and the bundle can be found
 // both before and after it, so no recovery is needed after a crash.
 type Run struct {
-	Info     RunInfo  `json:"run"`
-	Plan     Plan     `json:"plan"`
-	Families []string `json:"families"` // of the planned scenarios
+	Info     reports.RunInfo `json:"run"`
+	Plan     reports.Plan    `json:"plan"`
+	Families []string        `json:"families"` // of the planned scenarios
 	// Scenarios lists the scenarios that the run writes to this folder. It is empty for an announcement: see
 	// [Run.Begin].
 	Scenarios []string `json:"scenarios"`
@@ -55,8 +57,8 @@ type Run struct {
 
 // A runResult summarizes a run. It is stored when the next run begins.
 type runResult struct {
-	Summary string `json:"summary"`
-	Status  Status `json:"status"` // fail, if a claim has failed in any bundle
+	Summary string         `json:"summary"`
+	Status  reports.Status `json:"status"` // fail, if a claim has failed in any bundle
 }
 
 // runRecord is the layout of run.json.
@@ -87,7 +89,7 @@ func readRuns(out string) (runs []Run, _ error) {
 	for _, n := range slices.Backward(numbers) {
 		r := Run{out: out, number: n, laterScenarios: taken}
 		switch err := r.read(); {
-		case errors.Is(err, ErrIncomplete): // the run was pruned, and only a user's files remain
+		case errors.Is(err, reports.ErrIncomplete): // the run was pruned, and only a user's files remain
 		case err != nil:
 			return nil, fmt.Errorf("read the run in %s: %w; move that folder elsewhere to ignore the run", r.Dir(), err)
 		default:
@@ -115,7 +117,7 @@ func runNumbers(out string) (numbers []int, _ error) {
 
 // read loads r's record. It rejects scenario names that are not plain folder names, because they are used as paths.
 func (r *Run) read() error {
-	text, err := ReadSmall(r.Dir(), runFile)
+	text, err := reports.ReadSmall(r.Dir(), runFile)
 	if err != nil {
 		return err
 	}
@@ -140,7 +142,7 @@ func (r Run) write() error {
 	if err := os.MkdirAll(r.Dir(), 0o755); err != nil {
 		return err
 	}
-	return WriteJSON(filepath.Join(r.Dir(), runFile), runRecord{runFormat, r, r.result})
+	return reports.WriteJSON(filepath.Join(r.Dir(), runFile), runRecord{runFormat, r, r.result})
 }
 
 // Dir returns the folder that holds the run's record, and its bundles that later runs have replaced.
@@ -154,7 +156,7 @@ func (r Run) Bundles() (dirs []string) {
 		if r.owns(name) {
 			dir = filepath.Join(r.out, name)
 		}
-		if HasProof(dir) {
+		if reports.HasProof(dir) {
 			dirs = append(dirs, dir)
 		}
 	}
@@ -165,7 +167,7 @@ func (r Run) Bundles() (dirs []string) {
 func (r Run) owns(name string) bool {
 	scenario := strings.TrimSuffix(name, StalledSuffix)
 	return slices.Contains(r.Scenarios, scenario) && !slices.Contains(r.laterScenarios, scenario) &&
-		!Exists(filepath.Join(r.Dir(), name))
+		!reports.Exists(filepath.Join(r.Dir(), name))
 }
 
 // folderNames returns the sorted folder names that the scenarios' bundles can have. An attempt that stalled and was
@@ -185,7 +187,7 @@ func newestBundles(out string) ([]string, error) {
 	case err != nil:
 		return nil, err
 	case len(runs) == 0:
-		return Bundles(out)
+		return reports.Bundles(out)
 	}
 	return runs[0].Bundles(), nil
 }

@@ -1,10 +1,12 @@
-package reports
+package outdir
 
 import (
 	"fmt"
 	"os"
 	"path/filepath"
 	"slices"
+
+	"github.com/unibus/unibus/reports"
 )
 
 // This file prepares an output folder for resuming a run. The top level of that folder has a bundle, a directory of
@@ -33,7 +35,7 @@ func (r Run) Reopen() (pending []string, _ error) {
 		if err := r.moveUnlessFinal(dir); err != nil {
 			return nil, fmt.Errorf("resume %s: %w", name, err)
 		}
-		if !Exists(dir) {
+		if !reports.Exists(dir) {
 			pending = append(pending, name)
 		}
 	}
@@ -63,10 +65,10 @@ func (r *Run) moveToTop() error {
 
 // moveUnlessFinal moves the bundle in dir away, unless its verdict is final.
 func (r Run) moveUnlessFinal(dir string) error {
-	if !Exists(dir) {
+	if !reports.Exists(dir) {
 		return nil
 	}
-	if !IsSealed(dir) { // killed before it was sealed
+	if !reports.IsSealed(dir) { // killed before it was sealed
 		return r.keepAttempt(dir)
 	}
 	switch p, err := finalProof(dir); {
@@ -82,16 +84,16 @@ func (r Run) moveUnlessFinal(dir string) error {
 
 // finalProof returns the proof of a sealed bundle. If the run was killed after sealing, finalProof first checks the
 // claims and writes the proof, because the evidence may show a failure.
-func finalProof(dir string) (Proof, error) {
-	if HasProof(dir) {
-		return ReadProof(dir)
+func finalProof(dir string) (reports.Proof, error) {
+	if reports.HasProof(dir) {
+		return reports.ReadProof(dir)
 	}
-	sealed, err := Open(dir)
+	sealed, err := reports.Open(dir)
 	if err != nil {
-		return Proof{}, err
+		return reports.Proof{}, err
 	}
-	if err := RemovePartial(dir); err != nil {
-		return Proof{}, err
+	if err := reports.RemovePartial(dir); err != nil {
+		return reports.Proof{}, err
 	}
 	return sealed.Finish()
 }
@@ -99,7 +101,7 @@ func finalProof(dir string) (Proof, error) {
 // keepAttempt moves an unfinished attempt into the run's folder, under an unused name.
 func (r Run) keepAttempt(dir string) error {
 	for n := 1; ; n++ {
-		if to := filepath.Join(r.Dir(), fmt.Sprint(filepath.Base(dir), unfinishedInfix, n)); !Exists(to) {
+		if to := filepath.Join(r.Dir(), fmt.Sprint(filepath.Base(dir), unfinishedInfix, n)); !reports.Exists(to) {
 			return os.Rename(dir, to)
 		}
 	}
@@ -109,7 +111,7 @@ func (r Run) keepAttempt(dir string) error {
 func (r Run) Resumable() bool {
 	final := 0
 	for _, dir := range r.Bundles() {
-		if p, err := ReadProof(dir); err == nil && !p.Unfinished() && !p.MayRerun() {
+		if p, err := reports.ReadProof(dir); err == nil && !p.Unfinished() && !p.MayRerun() {
 			final++
 		}
 	}

@@ -1,4 +1,4 @@
-package reports
+package outdir
 
 import (
 	"cmp"
@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/unibus/unibus/reports"
 	"github.com/unibus/unibus/reports/text"
 )
 
@@ -17,7 +18,7 @@ var ErrShards = errors.New("these are not all shards of one run")
 
 // JoinedRun is a sharded run, put together.
 type JoinedRun struct {
-	Info    RunInfo
+	Info    reports.RunInfo
 	Bundles []string // folders, sorted by name
 }
 
@@ -56,9 +57,9 @@ func joinShard(shard string, found map[string]string, one *Consistent) error {
 		return err
 	}
 	var errs []error
-	proofs := map[string]Proof{} // by folder
+	proofs := map[string]reports.Proof{} // by folder
 	for _, dir := range dirs {
-		v, err := Verify(dir)
+		v, err := reports.Verify(dir)
 		if err != nil {
 			errs = append(errs, err)
 			continue
@@ -95,8 +96,8 @@ type Consistent struct {
 	// SetsSync tells which scenarios choose a sync policy of their own.
 	SetsSync func(scenario string) bool
 
-	Plan  Plan  // of the first bundle
-	Build Build // under test, of the first bundle that is not a negative control
+	Plan  reports.Plan  // of the first bundle
+	Build reports.Build // under test, of the first bundle that is not a negative control
 
 	first map[string]sameValue // property -> its value in the first bundle that had one
 }
@@ -104,7 +105,7 @@ type Consistent struct {
 type sameValue struct{ value, dir string }
 
 // Add returns why a bundle is not of the same run as those before, or "".
-func (c *Consistent) Add(dir string, ev Evidence) string {
+func (c *Consistent) Add(dir string, ev reports.Evidence) string {
 	if c.first == nil {
 		c.first, c.Plan = map[string]sameValue{}, ev.Plan
 	}
@@ -135,7 +136,7 @@ func (c *Consistent) Add(dir string, ev Evidence) string {
 				dir, was.dir, p[0], text.BriefJSON(cmp.Or(p[1], "(none)")), text.BriefJSON(cmp.Or(was.value, "(none)")))
 		}
 	}
-	if !RecordsPlan(ev) { // the bundles that are there stand for the plan
+	if !reports.RecordsPlan(ev) { // the bundles that are there stand for the plan
 		c.Plan.Scenarios = slices.Compact(slices.Sorted(slices.Values(append(c.Plan.Scenarios, ev.Scenario))))
 		return ""
 	}

@@ -1,10 +1,12 @@
-package reports
+package outdir
 
 import (
 	"errors"
 	"fmt"
 	"slices"
 	"strings"
+
+	"github.com/unibus/unibus/reports"
 )
 
 // This file keeps an output folder from growing without limit. A run writes a bundle, a directory of evidence, for
@@ -41,7 +43,7 @@ func prune(out string) (notes []string, _ error) {
 		case r.isAnnouncement(): // a record without scenarios, which only announced the next run
 			err = errors.Join(err, r.remove(runs))
 		case current && size == 0: // no bundles to delete, and the record must stay
-		case current || r.result.Status == StatusFail:
+		case current || r.result.Status == reports.StatusFail:
 			deleteLast = append(deleteLast, r)
 		default:
 			deleteFirst = append(deleteFirst, r)
@@ -70,9 +72,9 @@ func (r Run) superseded(runs []Run) bool {
 
 // size returns the total size of the readable bundles in [Run.Dir].
 func (r Run) size() (bytes int64) {
-	dirs, _ := Bundles(r.Dir())
+	dirs, _ := reports.Bundles(r.Dir())
 	for _, dir := range dirs {
-		bytes += Size(dir)
+		bytes += reports.Size(dir)
 	}
 	return bytes
 }
@@ -80,9 +82,9 @@ func (r Run) size() (bytes int64) {
 // remove deletes the bundles in [Run.Dir], but no file that the run did not write. The record is kept until the run is
 // superseded, so that the gate does not fall back to an older run.
 func (r Run) remove(runs []Run) error {
-	dirs, err := Bundles(r.Dir())
+	dirs, err := reports.Bundles(r.Dir())
 	for _, dir := range dirs {
-		err = errors.Join(err, RemoveBundle(dir))
+		err = errors.Join(err, reports.RemoveBundle(dir))
 	}
 	switch {
 	case err != nil:
@@ -90,6 +92,6 @@ func (r Run) remove(runs []Run) error {
 	case !r.superseded(runs):
 		return r.archive() // rewrites the record and the index page, without the deleted bundles
 	}
-	defer RemoveEmpty(r.Dir())
-	return RemoveFiles(r.Dir(), slices.Concat(suiteFiles, []string{IndexHTML, runFile})...)
+	defer reports.RemoveEmpty(r.Dir())
+	return reports.RemoveFiles(r.Dir(), slices.Concat(suiteFiles, []string{IndexHTML, runFile})...)
 }

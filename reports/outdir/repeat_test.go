@@ -1,4 +1,4 @@
-package reports_test
+package outdir_test
 
 import (
 	"os"
@@ -11,6 +11,7 @@ import (
 	"github.com/unibus/unibus/reports/gate"
 	"github.com/unibus/unibus/reports/history"
 	"github.com/unibus/unibus/reports/internal/sample"
+	"github.com/unibus/unibus/reports/outdir"
 )
 
 // TestRepeat follows a stalled run and its repeat through index, merge and gate.
@@ -56,8 +57,8 @@ func TestRepeat(t *testing.T) {
 		if c.firstGone {
 			must(t, os.RemoveAll(filepath.Join(out, "kill.stalled")))
 		}
-		must(t, reports.WriteIndex(out, reports.RunInfo{}))
-		page, err := os.ReadFile(filepath.Join(out, reports.IndexHTML))
+		must(t, outdir.WriteIndex(out, reports.RunInfo{}))
+		page, err := os.ReadFile(filepath.Join(out, outdir.IndexHTML))
 		must(t, err)
 		if !strings.Contains(string(page), c.summary) || strings.Contains(string(page), "kill.stalled/") == c.firstGone {
 			t.Errorf("%s: the index lacks %q, or the first run", name, c.summary)
@@ -67,7 +68,7 @@ func TestRepeat(t *testing.T) {
 		if d := g.Decide(dirs); d.Outcome != c.want {
 			t.Errorf("%s: the gate says %+v", name, d.Findings)
 		}
-		joined, err := reports.Join([]string{out}, nil)
+		joined, err := outdir.Join([]string{out}, nil)
 		if refuse := c.firstLoses || c.firstGone; (err != nil) != refuse || !refuse && len(joined.Bundles) != 2 {
 			t.Errorf("%s: joined %q, %v", name, joined.Bundles, err)
 		}

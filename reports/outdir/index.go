@@ -1,4 +1,4 @@
-package reports
+package outdir
 
 import (
 	"cmp"
@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"path"
 	"path/filepath"
+
+	"github.com/unibus/unibus/reports"
 )
 
 // Files of an index.
@@ -18,16 +20,16 @@ const (
 // WriteIndex writes index.json, index.html and summary.md over the newest of the [Runs] in out, if that
 // has the id of info. Otherwise they are over all bundles below out. A bundle
 // without a readable proof is listed as inconclusive.
-func WriteIndex(out string, info RunInfo) error {
+func WriteIndex(out string, info reports.RunInfo) error {
 	if err := writeIndex(out, info); err != nil {
 		return fmt.Errorf("write index: %w", err)
 	}
 	return nil
 }
 
-func writeIndex(out string, info RunInfo) error {
+func writeIndex(out string, info reports.RunInfo) error {
 	runs, noRuns := readRuns(out)
-	dirs, noBundles := Bundles(out)
+	dirs, noBundles := reports.Bundles(out)
 	if err := cmp.Or(noRuns, noBundles); err != nil {
 		return err
 	}
@@ -39,28 +41,29 @@ func writeIndex(out string, info RunInfo) error {
 		dirs, runs = runs[0].Bundles(), runs[1:]
 	}
 	x := newIndex(out, info, dirs)
-	var earlier []EarlierRun
+	var earlier []reports.EarlierRun
 	for _, r := range runs {
 		if !r.isAnnouncement() {
 			earlier = append(earlier, r.link())
 		}
 	}
-	page, err := IndexPage(x, earlier)
+	page, err := reports.IndexPage(x, earlier)
 	if err != nil {
 		return err
 	}
-	return errors.Join(WriteJSON(filepath.Join(out, IndexJSON), indexFileOf(x)),
-		WriteFile(filepath.Join(out, IndexHTML), page), WriteFile(filepath.Join(out, IndexMarkdown), IndexSummary(x)))
+	return errors.Join(reports.WriteJSON(filepath.Join(out, IndexJSON), indexFileOf(x)),
+		reports.WriteFile(filepath.Join(out, IndexHTML), page),
+		reports.WriteFile(filepath.Join(out, IndexMarkdown), reports.IndexSummary(x)))
 }
 
-func (r Run) link() EarlierRun {
-	return EarlierRun{RunInfo: r.Info, Page: path.Join(RunsFolder, filepath.Base(r.Dir()), IndexHTML),
+func (r Run) link() reports.EarlierRun {
+	return reports.EarlierRun{RunInfo: r.Info, Page: path.Join(RunsFolder, filepath.Base(r.Dir()), IndexHTML),
 		Status: r.result.Status, Summary: r.result.Summary}
 }
 
 // newIndex makes one that will stand in the folder at.
-func newIndex(at string, info RunInfo, dirs []string) Index {
-	x := Index{Format: IndexFormat, Info: info, Bundles: []IndexEntry{}}
+func newIndex(at string, info reports.RunInfo, dirs []string) reports.Index {
+	x := reports.Index{Format: reports.IndexFormat, Info: info, Bundles: []reports.IndexEntry{}}
 	for _, d := range dirs {
 		e := indexEntry(d)
 		if relative, err := filepath.Rel(at, d); err == nil {
@@ -80,13 +83,13 @@ func newIndex(at string, info RunInfo, dirs []string) Index {
 			}
 		}
 	}
-	x.Summary = Summary(x.Proofs())
+	x.Summary = reports.Summary(x.Proofs())
 	return x
 }
 
-func indexEntry(dir string) IndexEntry {
-	e := IndexEntry{Dir: filepath.Base(dir), Name: filepath.Base(dir), Status: StatusInconclusive}
-	p, err := ReadProof(dir)
+func indexEntry(dir string) reports.IndexEntry {
+	e := reports.IndexEntry{Dir: filepath.Base(dir), Name: filepath.Base(dir), Status: reports.StatusInconclusive}
+	p, err := reports.ReadProof(dir)
 	if err != nil {
 		e.Why = "The proof cannot be read: " + err.Error()
 		return e
@@ -101,7 +104,7 @@ func indexEntry(dir string) IndexEntry {
 // Listed names the bundles in the index of out; without an index there are none.
 func Listed(out string) ([]string, error) {
 	x, err := readIndexFile(out)
-	if errors.Is(err, ErrIncomplete) {
+	if errors.Is(err, reports.ErrIncomplete) {
 		return nil, nil
 	}
 	if err != nil {
