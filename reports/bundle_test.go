@@ -15,6 +15,7 @@ import (
 	"github.com/unibus/unibus/reports/check"
 	"github.com/unibus/unibus/reports/history"
 	"github.com/unibus/unibus/reports/internal/sample"
+	"github.com/unibus/unibus/reports/verify"
 )
 
 func TestCreateRefusesWhatIsThere(t *testing.T) {
@@ -75,7 +76,7 @@ func TestJudgeIsRepeatable(t *testing.T) {
 			t.Errorf("%s is different after finishing again", name)
 		}
 	}
-	if rep, err := reports.Verify(dir); err != nil || !rep.OK || rep.Proof == nil {
+	if rep, err := verify.Bundle(dir); err != nil || !rep.OK || rep.Proof == nil {
 		t.Errorf("verify: %v", err)
 	}
 }
@@ -97,7 +98,7 @@ func TestNotRunHasNoHistory(t *testing.T) {
 	if p.Status != reports.StatusNotRun || p.Claims[0].Satisfied {
 		t.Errorf("got %s, satisfied %v", p.Status, p.Claims[0].Satisfied)
 	}
-	if _, err := reports.Verify(dir); err != nil {
+	if _, err := verify.Bundle(dir); err != nil {
 		t.Error(err)
 	}
 }

@@ -6,6 +6,7 @@ import (
 
 	"github.com/unibus/unibus/reports"
 	"github.com/unibus/unibus/reports/internal/sample"
+	"github.com/unibus/unibus/reports/verify"
 )
 
 // TestDrawSample keeps what it draws where SAMPLE_REPORT names a folder, for people who work on the
@@ -21,7 +22,7 @@ func TestDrawSample(t *testing.T) {
 		t.Errorf("status %s: %s", p.Status, p.Why)
 	}
 	t.Log("\n" + reports.Table([]reports.Proof{p}, reports.Claims))
-	if rep, err := reports.Verify(dir); err != nil {
+	if rep, err := verify.Bundle(dir); err != nil {
 		t.Errorf("%v %v", err, rep.Problems)
 	}
 }

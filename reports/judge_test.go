@@ -9,6 +9,7 @@ import (
 	"github.com/unibus/unibus/reports"
 	"github.com/unibus/unibus/reports/check"
 	"github.com/unibus/unibus/reports/internal/sample"
+	"github.com/unibus/unibus/reports/verify"
 )
 
 func TestStatus(t *testing.T) {
@@ -72,7 +73,7 @@ func TestStatus(t *testing.T) {
 			if p.Status != c.want || !strings.Contains(p.Why, c.why) {
 				t.Errorf("got %s: %s\nwant %s: %s", p.Status, p.Why, c.want, c.why)
 			}
-			if _, err := reports.Verify(dir); err != nil {
+			if _, err := verify.Bundle(dir); err != nil {
 				t.Error(err)
 			}
 		})

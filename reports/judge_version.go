@@ -19,10 +19,10 @@ import (
 //
 // If a bundle has this program's digest, verification requires the same proof byte for byte. Code that is missing
 // from the digest could therefore change a result and make an honest bundle look forged. A test compares the
-// lists below with the import graph of this package.
+// lists below with the import graph of package verify.
 
 //go:embed *.go check/*.go history/*.go internal/*/*.go
-//go:embed stats/*.go text/*.go assets
+//go:embed verify/*.go stats/*.go text/*.go assets
 var sources embed.FS
 
 // checkerModules lists the third-party modules that affect verdicts. Their source cannot be embedded, so the digest

@@ -28,11 +28,12 @@ type listedPackage struct {
 	GoFiles, IgnoredGoFiles, EmbedFiles []string
 }
 
-// dependencies returns this package and all that it imports, directly or not.
+// dependencies returns package verify and all that it imports, directly or not. Verification repeats everything that
+// produces the files of a bundle.
 func dependencies(t *testing.T) (packages []listedPackage) {
 	t.Helper()
 	cmd := exec.CommandContext(t.Context(), "go", "list", "-deps",
-		"-json=ImportPath,Module,GoFiles,IgnoredGoFiles,EmbedFiles", ".")
+		"-json=ImportPath,Module,GoFiles,IgnoredGoFiles,EmbedFiles", "./verify")
 	cmd.Stderr = t.Output()
 	out, err := cmd.Output()
 	if err != nil {

@@ -12,6 +12,7 @@ import (
 
 	"github.com/unibus/unibus/reports"
 	"github.com/unibus/unibus/reports/internal/sample"
+	"github.com/unibus/unibus/reports/verify"
 )
 
 var exampleFrom = flag.String("example", "", "draw example.svg from the bundle at this absolute path")
@@ -23,7 +24,7 @@ func TestExamplePicture(t *testing.T) {
 		dir = sample.Seal(t, sample.History(7), sample.Evidence("node-kill", sample.Intact()))
 		sample.Finish(t, dir)
 	}
-	v, err := reports.Verify(dir)
+	v, err := verify.Bundle(dir)
 	must(t, err)
 	picture := regexp.MustCompile(`(?s)<svg class="overview" width="100%" height="(\d+)".*?</svg>`).
 		FindStringSubmatch(sample.Drawn(t, *v.Proof, v.Sealed.History))

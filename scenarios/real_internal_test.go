@@ -12,6 +12,7 @@ import (
 	"github.com/unibus/unibus/faults"
 	"github.com/unibus/unibus/reports"
 	"github.com/unibus/unibus/reports/check"
+	"github.com/unibus/unibus/reports/verify"
 	"github.com/unibus/unibus/scenarios/engine"
 	"github.com/unibus/unibus/scenarios/internal/catalogue"
 	"github.com/unibus/unibus/scenarios/traffic"
@@ -75,7 +76,7 @@ func TestExecuteOnProcesses(t *testing.T) {
 		}
 		t.Errorf("the status is %s: %s", p.Status, p.Why)
 	}
-	if rep, err := reports.Verify(dir); err != nil {
+	if rep, err := verify.Bundle(dir); err != nil {
 		t.Errorf("verify: %v: %v", err, rep.Problems)
 	}
 	for _, x := range p.SelfTests {

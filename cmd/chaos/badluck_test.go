@@ -25,6 +25,7 @@ import (
 
 	"github.com/unibus/unibus/docker"
 	"github.com/unibus/unibus/reports"
+	"github.com/unibus/unibus/reports/verify"
 	"github.com/unibus/unibus/sut/base/proc"
 )
 
@@ -231,7 +232,7 @@ func (c *child) noFolders() {
 // evidenceKept holds that the bundle is complete, sound, and says why it shows nothing.
 func (c *child) evidenceKept(why string) {
 	c.t.Helper()
-	rep, err := reports.Verify(filepath.Join(c.proofs, "noop-faults"))
+	rep, err := verify.Bundle(filepath.Join(c.proofs, "noop-faults"))
 	if err != nil {
 		c.t.Errorf("the evidence of the run: %v: %v", err, rep.Problems)
 		return

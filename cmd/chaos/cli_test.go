@@ -17,6 +17,7 @@ import (
 	"github.com/unibus/unibus/faults"
 	"github.com/unibus/unibus/reports"
 	"github.com/unibus/unibus/reports/outdir"
+	"github.com/unibus/unibus/reports/verify"
 	"github.com/unibus/unibus/scenarios"
 	"github.com/unibus/unibus/scenarios/engine"
 	"github.com/unibus/unibus/scenarios/runner"
@@ -223,7 +224,7 @@ func TestRefusalKeepsProofs(t *testing.T) {
 		t.Errorf("a version that is not there: exit %d, %q", s.code, s.err)
 	}
 	oneSentence(t, s)
-	if rep, err := reports.Verify(dir); err != nil {
+	if rep, err := verify.Bundle(dir); err != nil {
 		t.Errorf("the earlier proof: %v: %v", err, rep.Problems)
 	}
 	if left, err := os.ReadDir(elsewhere); err != nil || len(left) > 0 {

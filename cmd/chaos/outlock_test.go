@@ -10,8 +10,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/unibus/unibus/reports"
 	"github.com/unibus/unibus/reports/outdir"
+	"github.com/unibus/unibus/reports/verify"
 	"github.com/unibus/unibus/scenarios/runner"
 )
 
@@ -53,7 +53,7 @@ func TestOneRunAtATime(t *testing.T) {
 				append(args, "--out", out, "--backend", "process")...)
 		})
 	}
-	if _, err := reports.Verify(bundle); err != nil {
+	if _, err := verify.Bundle(bundle); err != nil {
 		t.Errorf("the bundle that was there: %v", err)
 	}
 	for _, below := range []string{"round-7", "membershipd"} { // of a soak and of a matrix

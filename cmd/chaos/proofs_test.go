@@ -17,6 +17,7 @@ import (
 	"github.com/unibus/unibus/reports/check"
 	"github.com/unibus/unibus/reports/gate"
 	"github.com/unibus/unibus/reports/history"
+	"github.com/unibus/unibus/reports/verify"
 	"github.com/unibus/unibus/scenarios"
 )
 
@@ -153,7 +154,7 @@ func TestProofCommandsJSON(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "good")
 	writeBundle(t, dir, false)
 	_, said := command(verifyCmd(), "--json", dir)
-	var reps []reports.Verification
+	var reps []verify.Result
 	if err := json.Unmarshal([]byte(said), &reps); err != nil || len(reps) != 1 || !reps[0].OK ||
 		reps[0].Status != reports.StatusPass {
 		t.Errorf("verify: %v\n%s", err, said)

@@ -6,7 +6,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/unibus/unibus/reports"
+	"github.com/unibus/unibus/reports/verify"
 )
 
 func reportCmd() *cobra.Command {
@@ -27,7 +27,7 @@ Exit code 0: the report was written. 2: the bundle is not valid, or is missing.`
 			if st, err := os.Stat(args[0]); err != nil || !st.IsDir() {
 				return fmt.Errorf("report: %s is not a folder", args[0])
 			}
-			at, err := reports.Rerender(args[0])
+			at, err := verify.Rerender(args[0])
 			if err != nil {
 				return err
 			}

@@ -17,6 +17,7 @@ import (
 	"github.com/unibus/unibus/reports"
 	"github.com/unibus/unibus/reports/attest"
 	"github.com/unibus/unibus/reports/gate"
+	"github.com/unibus/unibus/reports/verify"
 	"github.com/unibus/unibus/sut/base/spelling"
 	"github.com/unibus/unibus/sut/secret"
 )
@@ -121,7 +122,7 @@ func signBundles(w io.Writer, dirs []string, k ed25519.PrivateKey) error {
 }
 
 func signBundle(dir string, k ed25519.PrivateKey) (string, error) {
-	v, err := reports.Verify(dir)
+	v, err := verify.Bundle(dir)
 	if err != nil {
 		return "", err
 	}

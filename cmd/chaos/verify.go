@@ -12,10 +12,10 @@ import (
 	"github.com/dustin/go-humanize/english"
 	"github.com/spf13/cobra"
 
-	"github.com/unibus/unibus/reports"
 	"github.com/unibus/unibus/reports/attest"
 	"github.com/unibus/unibus/reports/gate"
 	"github.com/unibus/unibus/reports/text"
+	"github.com/unibus/unibus/reports/verify"
 )
 
 func verifyCmd() *cobra.Command {
@@ -76,7 +76,7 @@ func (p printableWriter) Write(b []byte) (int, error) {
 
 func verifyBundles(w, stderr io.Writer, dirs []string, trusted []ed25519.PublicKey, asJSON bool) error {
 	stopOnSignal()
-	var all []reports.Verification
+	var all []verify.Result
 	bad, progress := 0, newVerifyProgress(stderr, len(dirs))
 	for _, dir := range dirs {
 		done := progress.begin(dir)
@@ -104,7 +104,7 @@ func verifyBundles(w, stderr io.Writer, dirs []string, trusted []ed25519.PublicK
 	return nil
 }
 
-func printVerified(w io.Writer, v reports.Verification) error {
+func printVerified(w io.Writer, v verify.Result) error {
 	lines := []string{fmt.Sprintf("valid    %s: %s. %s", v.Dir, v.Status, v.Why)}
 	if !v.OK {
 		lines = []string{"INVALID  " + v.Dir}

@@ -12,6 +12,7 @@ import (
 
 	"github.com/unibus/unibus/reports"
 	"github.com/unibus/unibus/reports/attest"
+	"github.com/unibus/unibus/reports/verify"
 )
 
 var (
@@ -205,7 +206,7 @@ func TestConfirms(t *testing.T) {
 		"another build":   {manifest, other, reports.StatusPass, attest.ErrSignature},
 		"another result":  {manifest, binary, reports.StatusFail, attest.ErrSignature},
 	} {
-		v := reports.Verification{Manifest: c.manifest, Status: c.status, Proof: proof(c.build)}
+		v := verify.Result{Manifest: c.manifest, Status: c.status, Proof: proof(c.build)}
 		if err := attest.Confirms(s, signed, v); !errors.Is(err, c.want) {
 			t.Errorf("%s: got %v", name, err)
 		}

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/unibus/unibus/reports"
+	"github.com/unibus/unibus/reports/verify"
 )
 
 // Predicate types.
@@ -94,20 +95,20 @@ func state(kind string, predicate any, subject ...Resource) (Statement, error) {
 	return Statement{Type: StatementType, Subject: subject, PredicateType: kind, Predicate: b}, nil
 }
 
-// Verify verifies a proof bundle like [reports.Verify]. With keys, one of them must have signed it,
+// Verify verifies a proof bundle like [verify.Bundle]. With keys, one of them must have signed it,
 // and nothing of the bundle is parsed before its signature was checked.
-func Verify(dir string, keys ...ed25519.PublicKey) (reports.Verification, error) {
+func Verify(dir string, keys ...ed25519.PublicKey) (verify.Result, error) {
 	if len(keys) == 0 {
-		return reports.Verify(dir)
+		return verify.Bundle(dir)
 	}
-	refuse := func(err error) (reports.Verification, error) {
-		return reports.Verification{Dir: dir, Problems: []string{err.Error()}}, fmt.Errorf("verify %s: %w", dir, err)
+	refuse := func(err error) (verify.Result, error) {
+		return verify.Result{Dir: dir, Problems: []string{err.Error()}}, fmt.Errorf("verify %s: %w", dir, err)
 	}
 	signed, s, err := openBundle(dir, keys)
 	if err != nil {
 		return refuse(err)
 	}
-	v, err := reports.Verify(dir)
+	v, err := verify.Bundle(dir)
 	if err != nil {
 		return v, err
 	}
@@ -119,7 +120,7 @@ func Verify(dir string, keys ...ed25519.PublicKey) (reports.Verification, error)
 
 // confirms returns an error unless the signature is of exactly what was verified. The files may have
 // changed after openBundle.
-func confirms(s Statement, signed TestResult, v reports.Verification) error {
+func confirms(s Statement, signed TestResult, v verify.Result) error {
 	switch {
 	case !s.About(v.Manifest):
 		return fmt.Errorf("%w: the bundle changed while it was verified", ErrSignature)

@@ -9,6 +9,7 @@ import (
 	"github.com/unibus/unibus/reports"
 	"github.com/unibus/unibus/reports/check"
 	"github.com/unibus/unibus/reports/internal/former"
+	"github.com/unibus/unibus/reports/verify"
 )
 
 // This file lets the gate, which decides from test results whether a build may be deployed, evaluate bundles and
@@ -27,7 +28,7 @@ import (
 //     the bundle's claim with the same ID.
 //
 // The proof's Why says what was taken on trust and what was not checked.
-func (g Gate) judgeLegacy(v reports.Verification) (*reports.Proof, error) {
+func (g Gate) judgeLegacy(v verify.Result) (*reports.Proof, error) {
 	p := *v.Proof
 	signed := len(g.Keys) > 0 // with keys, the gate accepts only bundles that one of them has signed
 	ev := &p.Evidence

@@ -11,6 +11,7 @@ import (
 
 	"github.com/unibus/unibus/reports"
 	"github.com/unibus/unibus/reports/text"
+	"github.com/unibus/unibus/reports/verify"
 )
 
 // ErrShards is wrapped by Join: the folders are not the shards of one run.
@@ -59,7 +60,7 @@ func joinShard(shard string, found map[string]string, one *Consistent) error {
 	var errs []error
 	proofs := map[string]reports.Proof{} // by folder
 	for _, dir := range dirs {
-		v, err := reports.Verify(dir)
+		v, err := verify.Bundle(dir)
 		if err != nil {
 			errs = append(errs, err)
 			continue

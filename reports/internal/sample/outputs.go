@@ -10,6 +10,7 @@ import (
 	"github.com/unibus/unibus/reports"
 	"github.com/unibus/unibus/reports/history"
 	"github.com/unibus/unibus/reports/outdir"
+	"github.com/unibus/unibus/reports/verify"
 )
 
 // Outputs judges a run, and returns every report about it as a reader sees its text.
@@ -18,7 +19,7 @@ func Outputs(t T, h *history.History, ev reports.Evidence) (reports.Proof, map[s
 	dir := Seal(t, h, ev)
 	out := filepath.Dir(dir)
 	p := Finish(t, dir)
-	_, err := reports.Verify(dir)
+	_, err := verify.Bundle(dir)
 	must(t, err)
 	must(t, outdir.WriteIndex(out, reports.RunInfo{ID: ev.Plan.Run}))
 	matrix, err := reports.Matrix{Columns: []reports.MatrixColumn{{Build: "b", Proofs: []reports.Proof{p}}}}.HTML()

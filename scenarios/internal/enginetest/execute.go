@@ -14,6 +14,7 @@ import (
 
 	"github.com/unibus/unibus/reports"
 	"github.com/unibus/unibus/reports/check"
+	"github.com/unibus/unibus/reports/verify"
 	"github.com/unibus/unibus/scenarios/engine"
 	"github.com/unibus/unibus/sut/cluster"
 )
@@ -74,7 +75,7 @@ func Execute(ctx context.Context, t *testing.T, s engine.Scenario, b *Backend,
 	if err != nil {
 		t.Fatalf("execute: %v", err)
 	}
-	if rep, err := reports.Verify(dir); err != nil {
+	if rep, err := verify.Bundle(dir); err != nil {
 		t.Errorf("verify the bundle: %v: %v", err, rep.Problems)
 	}
 	for _, c := range b.Clusters {

@@ -1,8 +1,10 @@
-package reports
+package verify
 
 import (
 	"errors"
 	"fmt"
+
+	"github.com/unibus/unibus/reports"
 )
 
 // Rerender draws report.html of a finished bundle again and returns its path. Everything else in
@@ -17,11 +19,12 @@ func Rerender(dir string) (string, error) {
 }
 
 func rerender(dir string) (string, error) {
-	m, err := ReadManifest(dir)
+	m, err := reports.ReadManifest(dir)
 	if err != nil {
 		return "", err
 	}
-	if err := errors.Join(m.CheckFinished(), m.Without(ReportFile).CheckFiles(dir, ReportFile)); err != nil {
+	if err := errors.Join(m.CheckFinished(), m.Without(reports.ReportFile).CheckFiles(dir,
+		reports.ReportFile)); err != nil {
 		return "", err
 	}
 	v, err := rejudge(dir, m)

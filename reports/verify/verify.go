@@ -1,4 +1,11 @@
-package reports
+// Package verify decides whether a finished bundle is genuine, without a cluster and without trusting the bundle. It
+// compares the files with the manifest, checks the claims again, and compares the result with the stored proof and
+// reports.
+//
+// How much must match depends on the program that wrote the bundle. If it had the same checkers, the proof must be
+// identical. Otherwise only the verdicts must agree, except where the bundle has an earlier format or the rules of a
+// claim have been revised since; see [Result.NotConfirmed].
+package verify
 
 import (
 	"bytes"
@@ -7,43 +14,44 @@ import (
 	"fmt"
 	"os"
 
+	"github.com/unibus/unibus/reports"
 	"github.com/unibus/unibus/reports/check"
 	"github.com/unibus/unibus/reports/text"
 )
 
-// Verification is the result of Verify.
-type Verification struct {
-	Dir      string `json:"dir"`
-	OK       bool   `json:"ok"`
-	Scenario string `json:"scenario,omitempty"`
-	Status   Status `json:"status,omitempty"`
-	Why      string `json:"why,omitempty"`
-	Files    int    `json:"files"`
-	Ops      int    `json:"ops"`
-	Claims   int    `json:"claims"`
-	Digest   string `json:"evidence_digest,omitempty"`
+// Result is the result of [Bundle].
+type Result struct {
+	Dir      string         `json:"dir"`
+	OK       bool           `json:"ok"`
+	Scenario string         `json:"scenario,omitempty"`
+	Status   reports.Status `json:"status,omitempty"`
+	Why      string         `json:"why,omitempty"`
+	Files    int            `json:"files"`
+	Ops      int            `json:"ops"`
+	Claims   int            `json:"claims"`
+	Digest   string         `json:"evidence_digest,omitempty"`
 	// Manifest is the digest of the manifest that every file was compared with.
-	Manifest string   `json:"manifest,omitempty"`
-	Harness  Build    `json:"harness"` // that made the bundle, as the bundle says
-	Problems []string `json:"problems,omitempty"`
-	Notes    []string `json:"notes,omitempty"`
+	Manifest string        `json:"manifest,omitempty"`
+	Harness  reports.Build `json:"harness"` // that made the bundle, as the bundle says
+	Problems []string      `json:"problems,omitempty"`
+	Notes    []string      `json:"notes,omitempty"`
 	// NotConfirmed has the claims of a bundle of an earlier version whose recorded verdicts are shown,
 	// although this version cannot judge them, or judges them otherwise.
 	NotConfirmed []string `json:"not_confirmed,omitempty"`
 	// Proof is this program's own judgement, or the recorded one of an earlier format; nil unless OK.
-	Proof  *Proof  `json:"-"`
-	Sealed *Sealed `json:"-"` // what was judged; nil unless OK
+	Proof  *reports.Proof  `json:"-"`
+	Sealed *reports.Sealed `json:"-"` // what was judged; nil unless OK
 	// Recorded is true if Proof is what the bundle says, and not this program's judgement.
 	Recorded bool `json:"-"`
 }
 
-// Verify compares a bundle with its manifest, judges its evidence again, and compares the results.
+// Bundle compares a bundle with its manifest, judges its evidence again, and compares the results.
 // It trusts nothing in dir. The error is nil exactly when the verification is OK.
 //
 // A bundle that was judged by earlier rules keeps its verdicts. Those that today's rules do not arrive
 // at are in NotConfirmed.
-func Verify(dir string) (Verification, error) {
-	v := Verification{Dir: dir}
+func Bundle(dir string) (Result, error) {
+	v := Result{Dir: dir}
 	if err := verify(dir, &v); err != nil {
 		v.Problems, v.Proof, v.Sealed, v.Status, v.Why = problems(err), nil, nil, "", ""
 		return v, fmt.Errorf("verify %s: %w", dir, err)
@@ -52,11 +60,11 @@ func Verify(dir string) (Verification, error) {
 	return v, nil
 }
 
-func verify(dir string, v *Verification) error {
+func verify(dir string, v *Result) error {
 	if st, err := os.Stat(dir); err != nil || !st.IsDir() {
-		return fmt.Errorf("%w: there is no such folder", ErrIncomplete)
+		return fmt.Errorf("%w: there is no such folder", reports.ErrIncomplete)
 	}
-	m, err := ReadManifest(dir)
+	m, err := reports.ReadManifest(dir)
 	if err != nil {
 		return err
 	}
@@ -90,8 +98,8 @@ func verify(dir string, v *Verification) error {
 
 // judgement is a bundle's evidence, judged again.
 type judgement struct {
-	sealed    *Sealed
-	proof     Proof
+	sealed    *reports.Sealed
+	proof     reports.Proof
 	sameJudge bool // the proof on disk was made by this very program
 
 	legacy   bool     // the bundle has an earlier format, and proof is the recorded one
@@ -101,20 +109,21 @@ type judgement struct {
 
 // rejudge judges a bundle's evidence and compares the result with its proof.json. When they
 // disagree, both the judgement and an error are returned.
-func rejudge(dir string, m Manifest) (*judgement, error) {
-	said, renamed, err := ReadProofWithRenamedFields(dir)
+func rejudge(dir string, m reports.Manifest) (*judgement, error) {
+	said, renamed, err := reports.ReadProofWithRenamedFields(dir)
 	if err != nil {
 		return nil, err
 	}
-	s, err := OpenWith(dir, m)
+	s, err := reports.OpenWith(dir, m)
 	if err != nil {
 		return nil, err
 	}
-	if want := ProofFormatFor(s.Evidence); said.Format != want {
-		return nil, fmt.Errorf("%w: %s is %q, and %s is %q", ErrTampered, ProofFile, said.Format, EvidenceFile,
+	if want := reports.ProofFormatFor(s.Evidence); said.Format != want {
+		return nil, fmt.Errorf("%w: %s is %q, and %s is %q", reports.ErrTampered, reports.ProofFile, said.Format,
+			reports.EvidenceFile,
 			s.Evidence.Format)
 	}
-	if said.Format != ProofFormat {
+	if said.Format != reports.ProofFormat {
 		return verifyLegacyProof(said, s)
 	}
 	p, err := s.Judge()
@@ -139,10 +148,10 @@ func rejudge(dir string, m Manifest) (*judgement, error) {
 }
 
 // knowsCheckers returns an error if another version judged a claim that this one cannot judge.
-func knowsCheckers(said, now Proof) error {
+func knowsCheckers(said, now reports.Proof) error {
 	for i := range min(len(said.Claims), len(now.Claims)) {
-		if r := now.Claims[i]; r.Result.Code == CodeRejected && said.Claims[i].Result.Code != CodeRejected {
-			return fmt.Errorf("%w: this one cannot judge the claim %s (%s); verify it with %s %s", ErrFormat,
+		if r := now.Claims[i]; r.Result.Code == reports.CodeRejected && said.Claims[i].Result.Code != reports.CodeRejected {
+			return fmt.Errorf("%w: this one cannot judge the claim %s (%s); verify it with %s %s", reports.ErrFormat,
 				r.Claim.ID,
 				r.Result.Reason, now.Evidence.Harness.Kind, now.Evidence.Harness.Version)
 		}
@@ -155,14 +164,14 @@ type comparison struct{ errs []error }
 
 func (c *comparison) differ(what string, said, now any) {
 	if !sameJSON(said, now) {
-		c.errs = append(c.errs, fmt.Errorf("%w: %s: the proof says %s, the evidence gives %s", ErrDisagree, what,
+		c.errs = append(c.errs, fmt.Errorf("%w: %s: the proof says %s, the evidence gives %s", reports.ErrDisagree, what,
 			text.BriefJSON(said), text.BriefJSON(now)))
 	}
 }
 
 // compareProofs compares the proof on disk with this program's judgement: verdicts always, and
 // everything else where the same program made both.
-func compareProofs(said, now Proof, sameJudge bool) error {
+func compareProofs(said, now reports.Proof, sameJudge bool) error {
 	var c comparison
 	c.differ("evidence", said.Evidence, now.Evidence)
 	c.differ("digest of the evidence", said.EvidenceDigest, now.EvidenceDigest)
@@ -200,43 +209,43 @@ type claimVerdict struct {
 	Satisfied bool
 }
 
-func verdictOf(r ClaimResult) claimVerdict {
+func verdictOf(r reports.ClaimResult) claimVerdict {
 	return claimVerdict{r.Result.Verdict, r.Result.Code, r.Satisfied}
 }
 
 // sameEvents compares events.jsonl with the history that it was derived from.
-func sameEvents(dir string, m Manifest, s *Sealed) error {
-	if _, ok := m[EventsFile]; !ok {
+func sameEvents(dir string, m reports.Manifest, s *reports.Sealed) error {
+	if _, ok := m[reports.EventsFile]; !ok {
 		return nil
 	}
-	return sameFile(dir, EventsFile, EventLines(s.History))
+	return sameFile(dir, reports.EventsFile, reports.EventLines(s.History))
 }
 
 // compareDrawn draws the files for people again, so that no report shows what the proof does not
 // say.
-func compareDrawn(j *judgement, v *Verification) error {
+func compareDrawn(j *judgement, v *Result) error {
 	dir := j.sealed.Dir()
-	junit, err1 := JUnitXML(j.proof)
+	junit, err1 := reports.JUnitXML(j.proof)
 	html, err2 := j.sealed.Report(j.proof)
-	drawn, err3 := ReadSmall(dir, ReportFile)
+	drawn, err3 := reports.ReadSmall(dir, reports.ReportFile)
 	if err := errors.Join(err1, err2, err3); err != nil {
 		return err
 	}
-	if !bytes.Contains(drawn, []byte(RendererTag())) {
-		v.Notes = append(v.Notes, "another version of chaos drew "+ReportFile+"; it was not compared. `chaos report` "+
+	if !bytes.Contains(drawn, []byte(reports.RendererTag())) {
+		v.Notes = append(v.Notes, "another version of chaos drew "+reports.ReportFile+"; it was not compared. `chaos report` "+
 			"draws it again")
-		return sameFile(dir, JUnitFile, junit)
+		return sameFile(dir, reports.JUnitFile, junit)
 	}
-	return errors.Join(sameFile(dir, JUnitFile, junit), sameFile(dir, ReportFile, html))
+	return errors.Join(sameFile(dir, reports.JUnitFile, junit), sameFile(dir, reports.ReportFile, html))
 }
 
 func sameFile(dir, name string, want []byte) error {
-	f, err := ReadSmall(dir, name)
+	f, err := reports.ReadSmall(dir, name)
 	if err != nil {
 		return err
 	}
 	if !bytes.Equal(f, want) {
-		return fmt.Errorf("%w: %s does not match the rest of the bundle", ErrDisagree, name)
+		return fmt.Errorf("%w: %s does not match the rest of the bundle", reports.ErrDisagree, name)
 	}
 	return nil
 }

@@ -1,8 +1,9 @@
-package reports
+package verify
 
 import (
 	"testing"
 
+	"github.com/unibus/unibus/reports"
 	"github.com/unibus/unibus/reports/check"
 	"github.com/unibus/unibus/reports/history"
 )
@@ -21,12 +22,13 @@ func TestOnlyRevisedRulesKeepARecordedVerdict(t *testing.T) {
 		"a checker that is left": {check.KVDurable{Target: "S"}, `{"max_bytes":100}`, 0, false},
 		"an application":         {check.Application{}, `{}`, 1, true},
 		"a rule revised twice":   {check.Retention{}, `{}`, 2, true},
-		"today's rules":          {intact, `{"max_bytes":100}`, RulesRevision, false},
+		"today's rules":          {intact, `{"max_bytes":100}`, reports.RulesRevision, false},
 	} {
-		s := &Sealed{Evidence: Evidence{Rules: c.rules}, History: &history.History{Events: []history.Event{
+		s := &reports.Sealed{Evidence: reports.Evidence{Rules: c.rules}, History: &history.History{Events: []history.Event{
 			history.MetadataEvent("first", history.Metadata{Target: "S", Config: c.config, Use: &history.Use{Name: "S"}})}}}
-		proof := func(v check.Verdict) Proof {
-			return Proof{Claims: []ClaimResult{{Claim: Claim{Spec: check.Of(c.checker)}, Result: check.Result{Verdict: v}}}}
+		proof := func(v check.Verdict) reports.Proof {
+			return reports.Proof{Claims: []reports.ClaimResult{{Claim: reports.Claim{Spec: check.Of(c.checker)},
+				Result: check.Result{Verdict: v}}}}
 		}
 		if got := onlyRulesDiffer(proof(check.Pass), proof(check.Fail), s); got != c.kept {
 			t.Errorf("%s: a recorded pass is kept: %t", name, got)
@@ -35,10 +37,10 @@ func TestOnlyRevisedRulesKeepARecordedVerdict(t *testing.T) {
 }
 
 func TestARunThatEarlierRulesLeftUnjudgedStaysValid(t *testing.T) {
-	claims := []Claim{{Spec: check.Of(check.ConsumerDelivery{})}}
-	old := &Sealed{Evidence: Evidence{EachObject: true, Claims: claims, Rules: 6}}
-	today := &Sealed{Evidence: Evidence{EachObject: true, Claims: claims, Rules: RulesRevision}}
-	unjudged, passed := Proof{Status: StatusInconclusive}, Proof{Status: StatusPass}
+	claims := []reports.Claim{{Spec: check.Of(check.ConsumerDelivery{})}}
+	old := &reports.Sealed{Evidence: reports.Evidence{EachObject: true, Claims: claims, Rules: 6}}
+	today := &reports.Sealed{Evidence: reports.Evidence{EachObject: true, Claims: claims, Rules: reports.RulesRevision}}
+	unjudged, passed := reports.Proof{Status: reports.StatusInconclusive}, reports.Proof{Status: reports.StatusPass}
 	if !onlyRulesDiffer(unjudged, passed, old) {
 		t.Error("the old bundle is invalid")
 	}

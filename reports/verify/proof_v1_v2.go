@@ -1,4 +1,4 @@
-package reports
+package verify
 
 import (
 	"errors"
@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/unibus/unibus/reports"
 	"github.com/unibus/unibus/reports/check"
 	"github.com/unibus/unibus/reports/text"
 )
@@ -19,7 +20,7 @@ import (
 
 // verifyLegacyProof verifies the stored proof of a bundle from an earlier version. The result keeps the recorded
 // verdicts, and lists the claims for which this version reaches a different verdict.
-func verifyLegacyProof(stored Proof, sealed *Sealed) (*judgement, error) {
+func verifyLegacyProof(stored reports.Proof, sealed *reports.Sealed) (*judgement, error) {
 	if err := compareWithEvidence(stored, sealed); err != nil {
 		return nil, err
 	}
@@ -28,12 +29,12 @@ func verifyLegacyProof(stored Proof, sealed *Sealed) (*judgement, error) {
 		unconfirmed   []string   // IDs of the claims for which this version reaches another verdict
 		disagreements []string   // a note for each of those claims
 	)
-	deadline := time.Now().Add(MaxJudging)
+	deadline := time.Now().Add(reports.MaxJudging)
 	for i, was := range stored.Claims {
 		if time.Now().After(deadline) {
-			return nil, ErrTooSlow
+			return nil, reports.ErrTooSlow
 		}
-		now := JudgeClaim(sealed.Evidence.Claims[i], sealed.Evidence, sealed.History)
+		now := reports.JudgeClaim(sealed.Evidence.Claims[i], sealed.Evidence, sealed.History)
 		name := "claim " + now.Claim.ID
 		c.differ(name, was.Claim, now.Claim)
 		switch {
@@ -43,8 +44,8 @@ func verifyLegacyProof(stored Proof, sealed *Sealed) (*judgement, error) {
 		default:
 			unconfirmed = append(unconfirmed, now.Claim.ID)
 			disagreements = append(disagreements, fmt.Sprintf("%s is recorded as %s; this version says %s: %s", now.Claim.ID,
-				VerdictWithCode(was.Result.Verdict, was.Result.Code),
-				VerdictWithCode(now.Result.Verdict, now.Result.Code), text.Sentence(now.Result.Reason)))
+				reports.VerdictWithCode(was.Result.Verdict, was.Result.Code),
+				reports.VerdictWithCode(now.Result.Verdict, now.Result.Code), text.Sentence(now.Result.Reason)))
 		}
 	}
 	j := &judgement{sealed: sealed, proof: stored, legacy: true, recorded: unconfirmed}
@@ -53,7 +54,7 @@ func verifyLegacyProof(stored Proof, sealed *Sealed) (*judgement, error) {
 }
 
 // compareWithEvidence checks the parts of a stored proof that do not depend on the version of the checkers.
-func compareWithEvidence(stored Proof, sealed *Sealed) error {
+func compareWithEvidence(stored reports.Proof, sealed *reports.Sealed) error {
 	var c comparison
 	c.differ("evidence", stored.Evidence, sealed.Evidence)
 	c.differ("digest of the evidence", stored.EvidenceDigest, sealed.EvidenceDigest())
@@ -61,8 +62,8 @@ func compareWithEvidence(stored Proof, sealed *Sealed) error {
 	c.differ("number of claims", len(stored.Claims), len(sealed.Evidence.Claims))
 	// conclude derives the status from the recorded verdicts. The recorded status must match, except that a recorded
 	// failure may now count as inconclusive.
-	status, _ := Conclude(stored)
-	failureIsNowInconclusive := stored.Status == StatusFail && status == StatusInconclusive
+	status, _ := reports.Conclude(stored)
+	failureIsNowInconclusive := stored.Status == reports.StatusFail && status == reports.StatusInconclusive
 	if !failureIsNowInconclusive {
 		c.differ("status", stored.Status, status)
 	}
@@ -71,7 +72,7 @@ func compareWithEvidence(stored Proof, sealed *Sealed) error {
 
 // impossibleInAnyVersion reports whether no change in the checkers can explain why the recorded result was differs
 // from the recomputed result now.
-func impossibleInAnyVersion(was, now ClaimResult, sealed *Sealed) bool {
+func impossibleInAnyVersion(was, now reports.ClaimResult, sealed *reports.Sealed) bool {
 	onlySatisfiedDiffers := was.Result.Verdict == now.Result.Verdict && was.Result.Code == now.Result.Code
 	wronglySatisfied := was.Satisfied && was.Result.Verdict != was.Claim.Expect
 	if onlySatisfiedDiffers || wronglySatisfied {
@@ -79,7 +80,7 @@ func impossibleInAnyVersion(was, now ClaimResult, sealed *Sealed) bool {
 	}
 	// Every version detects a lost message, unless the claim's rules have been revised.
 	hidesLoss := was.Result.Verdict == check.Pass && now.Result.Code == check.CodeAckedMissing
-	return hidesLoss && !RulesChangedFor(now.Claim, sealed.Evidence, sealed.History)
+	return hidesLoss && !reports.RulesChangedFor(now.Claim, sealed.Evidence, sealed.History)
 }
 
 // explainLegacy adds the notes and caveats that tell the user which parts of a legacy proof were taken as recorded.
@@ -89,7 +90,7 @@ func (j *judgement) explainLegacy(unconfirmed, disagreements []string) {
 		"%d of %s judged again with the same verdict; figures, self-tests and reports are as recorded", format,
 		claims-len(unconfirmed), text.Plural(claims, "claim was", "claims were"))}, disagreements...)
 	earlier := "has the earlier format " + format
-	if format == ProofFormat {
+	if format == reports.ProofFormat {
 		earlier = "was judged by earlier rules"
 	}
 	j.addCaveat("this bundle " + earlier + ", and its figures and self-tests are shown as recorded")
@@ -109,8 +110,8 @@ func (j *judgement) addCaveat(what string) {
 
 // onlyRulesDiffer reports whether the stored and the recomputed proof disagree, and revisions of the rules explain
 // every disagreement.
-func onlyRulesDiffer(stored, recomputed Proof, sealed *Sealed) (explained bool) {
-	revised := func(c Claim) bool { return RulesChangedFor(c, sealed.Evidence, sealed.History) }
+func onlyRulesDiffer(stored, recomputed reports.Proof, sealed *reports.Sealed) (explained bool) {
+	revised := func(c reports.Claim) bool { return reports.RulesChangedFor(c, sealed.Evidence, sealed.History) }
 	for i := range min(len(stored.Claims), len(recomputed.Claims)) {
 		if verdictOf(stored.Claims[i]) == verdictOf(recomputed.Claims[i]) {
 			continue
@@ -123,6 +124,7 @@ func onlyRulesDiffer(stored, recomputed Proof, sealed *Sealed) (explained bool) 
 	// The status can differ although every verdict agrees. With EachObject, a self-test plants a loss in a copy of the
 	// history for each stream and consumer, and the run is inconclusive if a checker misses one. A revised rule may
 	// now detect it.
-	wasUnjudged := sealed.Evidence.EachObject && stored.Status == StatusInconclusive && recomputed.Status == StatusPass
+	wasUnjudged := sealed.Evidence.EachObject && stored.Status == reports.StatusInconclusive &&
+		recomputed.Status == reports.StatusPass
 	return explained || wasUnjudged && slices.ContainsFunc(sealed.Evidence.Claims, revised)
 }

@@ -1,4 +1,4 @@
-package reports_test
+package verify_test
 
 import (
 	"bytes"
@@ -14,6 +14,7 @@ import (
 	"github.com/unibus/unibus/reports/check"
 	"github.com/unibus/unibus/reports/history"
 	"github.com/unibus/unibus/reports/internal/sample"
+	"github.com/unibus/unibus/reports/verify"
 )
 
 // TestEveryByte changes one byte in each file of a bundle, and takes each away.
@@ -25,21 +26,21 @@ func TestEveryByte(t *testing.T) {
 			b := slices.Clone(was)
 			b[at] ^= 1
 			must(t, os.WriteFile(full, b, 0o644))
-			if rep, err := reports.Verify(dir); err == nil || rep.OK || len(rep.Problems) == 0 || rep.Proof != nil {
+			if rep, err := verify.Bundle(dir); err == nil || rep.OK || len(rep.Problems) == 0 || rep.Proof != nil {
 				t.Errorf("%s with byte %d changed verifies", name, at)
 			}
 		}
 		must(t, os.WriteFile(full, was[:len(was)/2], 0o644))
-		if _, err := reports.Verify(dir); err == nil {
+		if _, err := verify.Bundle(dir); err == nil {
 			t.Errorf("%s cut in half verifies", name)
 		}
 		must(t, os.Remove(full))
-		if _, err := reports.Verify(dir); !errors.Is(err, reports.ErrIncomplete) {
+		if _, err := verify.Bundle(dir); !errors.Is(err, reports.ErrIncomplete) {
 			t.Errorf("without %s: got %v, want ErrIncomplete", name, err)
 		}
 		must(t, os.WriteFile(full, was, 0o644))
 	}
-	if _, err := reports.Verify(dir); err != nil {
+	if _, err := verify.Bundle(dir); err != nil {
 		t.Errorf("put back: %v", err)
 	}
 }
@@ -145,7 +146,7 @@ func TestForgery(t *testing.T) {
 			dir := sample.SmallBundle(t)
 			c.do(t, dir)
 			must(t, sample.Rehash(dir))
-			rep, err := reports.Verify(dir)
+			rep, err := verify.Bundle(dir)
 			if !errors.Is(err, c.want) || rep.OK || !strings.Contains(strings.Join(rep.Problems, "\n"), c.says) {
 				t.Errorf("got %v %q\nwant %v, with %q", err, rep.Problems, c.want, c.says)
 			}
@@ -173,7 +174,7 @@ func TestExtraThings(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			dir := sample.SmallBundle(t)
 			must(t, do(dir))
-			if _, err := reports.Verify(dir); !errors.Is(err, reports.ErrTampered) {
+			if _, err := verify.Bundle(dir); !errors.Is(err, reports.ErrTampered) {
 				t.Errorf("got %v, want ErrTampered", err)
 			}
 		})
@@ -186,12 +187,12 @@ func TestBombs(t *testing.T) {
 	dir := sample.SmallBundle(t)
 	must(t, os.WriteFile(filepath.Join(dir, reports.HistoryFile), sample.Pack([]byte(endless)), 0o644))
 	must(t, sample.Rehash(dir))
-	if _, err := reports.Verify(dir); !errors.Is(err, reports.ErrTampered) {
+	if _, err := verify.Bundle(dir); !errors.Is(err, reports.ErrTampered) {
 		t.Errorf("one endless line: got %v", err)
 	}
 	dir = sample.SmallBundle(t)
 	must(t, os.Truncate(filepath.Join(dir, "logs/n1.log"), 1<<40)) // takes no space on the disk
-	if _, err := reports.Verify(dir); !errors.Is(err, reports.ErrTooLarge) {
+	if _, err := verify.Bundle(dir); !errors.Is(err, reports.ErrTooLarge) {
 		t.Errorf("a log of a terabyte: got %v", err)
 	}
 	patient := sample.Positive("patient", "It takes a day.", check.KVLinearizable{Target: "S", TimeoutSeconds: 86400})
@@ -205,7 +206,7 @@ func TestLogChangedAfterSealIsFound(t *testing.T) {
 	dir := sample.Seal(t, sample.SmallHistory(), sample.Evidence("node-kill", sample.Intact()))
 	sample.AppendTo(t, filepath.Join(dir, "logs/n1.log"), "late\n")
 	sample.Finish(t, dir)
-	if _, err := reports.Verify(dir); !errors.Is(err, reports.ErrTampered) {
+	if _, err := verify.Bundle(dir); !errors.Is(err, reports.ErrTampered) {
 		t.Errorf("got %v, want ErrTampered: Finish must not bless a changed file", err)
 	}
 }
@@ -215,16 +216,16 @@ func TestRerender(t *testing.T) {
 	path := filepath.Join(dir, reports.ReportFile)
 	want := sample.Read(t, path)
 	must(t, os.WriteFile(path, []byte("<p>old looks</p>"), 0o644))
-	at, err := reports.Rerender(dir)
+	at, err := verify.Rerender(dir)
 	must(t, err)
 	if at != path || !bytes.Equal(sample.Read(t, path), want) {
 		t.Error("the report was not drawn again")
 	}
-	if _, err := reports.Verify(dir); err != nil {
+	if _, err := verify.Bundle(dir); err != nil {
 		t.Error(err)
 	}
 	sample.AppendTo(t, filepath.Join(dir, "logs/n1.log"), "x")
-	if _, err := reports.Rerender(dir); !errors.Is(err, reports.ErrTampered) {
+	if _, err := verify.Rerender(dir); !errors.Is(err, reports.ErrTampered) {
 		t.Errorf("got %v, want ErrTampered", err)
 	}
 }
@@ -236,7 +237,7 @@ func TestReportOfAnotherVersionIsNoted(t *testing.T) {
 		path := filepath.Join(dir, reports.ReportFile)
 		must(t, os.WriteFile(path, bytes.ReplaceAll(sample.Read(t, path), []byte(reports.RendererTag()), []byte(tag)), 0o644))
 		must(t, sample.Rehash(dir))
-		rep, err := reports.Verify(dir)
+		rep, err := verify.Bundle(dir)
 		if err == nil && (len(rep.Notes) != 1 || !strings.Contains(rep.Notes[0], "another version")) {
 			t.Errorf("notes %q", rep.Notes)
 		}
@@ -253,7 +254,7 @@ func TestBundleOfAnotherBuild(t *testing.T) {
 			p.JudgedBy = sample.DigestB
 			f(p)
 		}))
-		v, err := reports.Verify(dir)
+		v, err := verify.Bundle(dir)
 		if err == nil && (len(v.Notes) != 1 || !strings.Contains(v.Notes[0], "another version")) {
 			t.Errorf("notes %q", v.Notes)
 		}
@@ -272,7 +273,7 @@ func TestBundleOfAnotherBuild(t *testing.T) {
 	must(t, sample.EditProof(dir, func(p *reports.Proof) {
 		p.JudgedBy, p.Claims[0].Result = sample.DigestB, check.Result{Verdict: check.Pass}
 	}))
-	if _, err := reports.Verify(dir); !errors.Is(err, reports.ErrFormat) || errors.Is(err, reports.ErrDisagree) {
+	if _, err := verify.Bundle(dir); !errors.Is(err, reports.ErrFormat) || errors.Is(err, reports.ErrDisagree) {
 		t.Errorf("a checker that this version does not have: got %v, want ErrFormat alone", err)
 	}
 }
