@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/unibus/unibus/reports"
+	"github.com/unibus/unibus/reports/bundle"
 	"github.com/unibus/unibus/reports/check"
 	"github.com/unibus/unibus/reports/history"
 	"github.com/unibus/unibus/reports/internal/chart"
@@ -25,7 +26,7 @@ import (
 func TestReportNeedsNothingElse(t *testing.T) {
 	dir := sample.Seal(t, sample.BusyHistory(5, 200), sample.Evidence("node-kill", sample.GoodClaims()...))
 	sample.Finish(t, dir)
-	page := string(sample.Read(t, filepath.Join(dir, reports.ReportFile)))
+	page := string(sample.Read(t, filepath.Join(dir, bundle.ReportFile)))
 	for _, want := range []string{"PASS", "node-kill", "make chaos SCENARIO=node-kill SEED=7", "chaos verify .",
 		"kill[n1]#1", "8.70 ms", "stream-intact",
 		"No node said that it was ready", "acks-nothing", "drop-acked", sample.DigestA, "prefers-color-scheme",
@@ -54,7 +55,7 @@ func TestReportNeedsNothingElse(t *testing.T) {
 func TestMoments(t *testing.T) {
 	dir := sample.Seal(t, sample.BusyHistory(5, 200), sample.Evidence("node-kill", sample.Intact()))
 	sample.Finish(t, dir)
-	m := regexp.MustCompile(`data-packed="([\w-]+)"`).FindSubmatch(sample.Read(t, filepath.Join(dir, reports.ReportFile)))
+	m := regexp.MustCompile(`data-packed="([\w-]+)"`).FindSubmatch(sample.Read(t, filepath.Join(dir, bundle.ReportFile)))
 	if m == nil {
 		t.Fatal("the report has no data")
 	}

@@ -5,7 +5,7 @@ import (
 	"path/filepath"
 	"testing"
 
-	"github.com/unibus/unibus/reports"
+	"github.com/unibus/unibus/reports/bundle"
 	"github.com/unibus/unibus/reports/check"
 	"github.com/unibus/unibus/reports/internal/sample"
 )
@@ -25,7 +25,7 @@ func TestJUnit(t *testing.T) {
 			Skipped  int    `xml:"skipped,attr"`
 		} `xml:"testsuite"`
 	}
-	must(t, xml.Unmarshal(sample.Read(t, filepath.Join(dir, reports.JUnitFile)), &doc))
+	must(t, xml.Unmarshal(sample.Read(t, filepath.Join(dir, bundle.JUnitFile)), &doc))
 	skipped := 0
 	for _, x := range p.SelfTests {
 		if x.Skipped {

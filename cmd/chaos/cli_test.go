@@ -16,6 +16,7 @@ import (
 
 	"github.com/unibus/unibus/faults"
 	"github.com/unibus/unibus/reports"
+	"github.com/unibus/unibus/reports/bundle"
 	"github.com/unibus/unibus/reports/outdir"
 	"github.com/unibus/unibus/reports/verify"
 	"github.com/unibus/unibus/scenarios"
@@ -68,8 +69,8 @@ func badInputs(t *testing.T) map[string]badInput {
 		}
 		return dir
 	}
-	good, noProof, noHistory, noManifest := newBundle("good"), newBundle("p", reports.ProofFile),
-		newBundle("h", reports.HistoryFile), newBundle("m", reports.ManifestFile)
+	good, noProof, noHistory, noManifest := newBundle("good"), newBundle("p", bundle.ProofFile),
+		newBundle("h", bundle.HistoryFile), newBundle("m", bundle.ManifestFile)
 	private := filepath.Join(tmp, "proof.key")
 	if said := inProcess(t, "keygen", private); said.code != exitOK {
 		t.Fatalf("keygen: %s", said.err)

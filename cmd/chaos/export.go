@@ -7,7 +7,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/unibus/unibus/reports"
+	"github.com/unibus/unibus/reports/bundle"
 	"github.com/unibus/unibus/scenarios/explore"
 	"github.com/unibus/unibus/scenarios/export"
 )
@@ -67,11 +67,11 @@ func runExport(cmd *cobra.Command, args []string) error {
 		}
 		return printExported(cmd.OutOrStdout(), dir, missing)
 	}
-	proof, err := reports.ReadProof(args[0])
+	proof, err := bundle.ReadProof(args[0])
 	if err != nil {
 		return err
 	}
-	h, err := reports.ReadHistory(args[0])
+	h, err := bundle.ReadHistory(args[0])
 	if err != nil {
 		return err
 	}

@@ -14,6 +14,7 @@ import (
 
 	"github.com/unibus/unibus/faults"
 	"github.com/unibus/unibus/reports"
+	"github.com/unibus/unibus/reports/bundle"
 	"github.com/unibus/unibus/reports/check"
 	"github.com/unibus/unibus/reports/history"
 	"github.com/unibus/unibus/reports/text"
@@ -103,7 +104,7 @@ func (rows *faultRows) fill(dir string, p reports.Proof) error {
 		}
 		rows.find(name).Noop = c.Satisfied && c.Result.Verdict == check.Fail
 	}
-	h, err := reports.ReadHistory(dir)
+	h, err := bundle.ReadHistory(dir)
 	if err != nil {
 		return fmt.Errorf("read record of %s: %w", p.Evidence.Scenario, err)
 	}

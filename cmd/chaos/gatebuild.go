@@ -5,7 +5,7 @@ import (
 	"context"
 	"fmt"
 
-	"github.com/unibus/unibus/reports"
+	"github.com/unibus/unibus/reports/bundle"
 	"github.com/unibus/unibus/reports/gate"
 	"github.com/unibus/unibus/scenarios"
 	"github.com/unibus/unibus/scenarios/engine"
@@ -49,7 +49,7 @@ func (f *gateFlags) resolveBuild(ctx context.Context, args []string) error {
 // readable proof in dirs.
 func buildOptionsOf(dirs []string) program.Options {
 	for _, dir := range dirs {
-		if p, err := reports.ReadProof(dir); err == nil { // the gate reports unreadable proofs later
+		if p, err := bundle.ReadProof(dir); err == nil { // the gate reports unreadable proofs later
 			env := p.Evidence.Env
 			return program.Options{GOOS: cmp.Or(runner.GOOS(env.Backend), env.OS)}
 		}

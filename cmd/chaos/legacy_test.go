@@ -18,6 +18,7 @@ import (
 	"github.com/klauspost/compress/zstd"
 
 	"github.com/unibus/unibus/reports"
+	"github.com/unibus/unibus/reports/bundle"
 	"github.com/unibus/unibus/reports/gate"
 	"github.com/unibus/unibus/reports/outdir"
 	"github.com/unibus/unibus/scenarios"
@@ -121,10 +122,10 @@ func TestStoredRunsOpen(t *testing.T) {
 			}
 			proofCommand(t, exitOK, []string{"verify", "--key", key, run}, ": pass.", c.verify)
 
-			noError(t, os.Remove(filepath.Join(bundleDir, reports.AttestationFile)))
-			proofCommand(t, exitOK, []string{"report", bundleDir}, filepath.Join(bundleDir, reports.ReportFile))
+			noError(t, os.Remove(filepath.Join(bundleDir, bundle.AttestationFile)))
+			proofCommand(t, exitOK, []string{"report", bundleDir}, filepath.Join(bundleDir, bundle.ReportFile))
 			proofCommand(t, exitOK, []string{"verify", bundleDir})
-			noError(t, os.WriteFile(filepath.Join(bundleDir, reports.EventsFile), nil, 0o644))
+			noError(t, os.WriteFile(filepath.Join(bundleDir, bundle.EventsFile), nil, 0o644))
 			proofCommand(t, exitUsage, []string{"verify", bundleDir}, "another digest")
 		})
 	}
@@ -266,8 +267,8 @@ func TestStoredBinaryPayloadOpens(t *testing.T) {
 // rewrite replaces words in all files of a bundle but its reports, and brings its digests up to date.
 func rewrite(t *testing.T, bundleDir string, oldNew ...string) {
 	t.Helper()
-	files := []string{reports.EventsFile, reports.EvidenceFile, reports.HistoryFile, reports.JUnitFile,
-		reports.ProofFile, reports.ReportFile}
+	files := []string{bundle.EventsFile, bundle.EvidenceFile, bundle.HistoryFile, bundle.JUnitFile,
+		bundle.ProofFile, bundle.ReportFile}
 	manifest := func(names []string) (lines []byte) {
 		for _, name := range names {
 			lines = fmt.Appendf(lines, "%x  %s\n", sha256.Sum256([]byte(fileText(t, bundleDir, name))), name)
@@ -280,9 +281,9 @@ func rewrite(t *testing.T, bundleDir string, oldNew ...string) {
 	}
 	digest := func() string { return fmt.Sprintf("%x", sha256.Sum256(manifest(files[:3]))) }
 	was := digest()
-	replace(reports.EvidenceFile, oldNew...)
+	replace(bundle.EvidenceFile, oldNew...)
 
-	z, err := zstd.NewReader(strings.NewReader(fileText(t, bundleDir, reports.HistoryFile)))
+	z, err := zstd.NewReader(strings.NewReader(fileText(t, bundleDir, bundle.HistoryFile)))
 	noError(t, err)
 	defer z.Close()
 	record, err := io.ReadAll(z)
@@ -292,10 +293,10 @@ func rewrite(t *testing.T, bundleDir string, oldNew ...string) {
 	noError(t, err)
 	_, err = strings.NewReplacer(oldNew...).WriteString(w, string(record))
 	noError(t, errors.Join(err, w.Close()))
-	noError(t, os.WriteFile(filepath.Join(bundleDir, reports.HistoryFile), packed.Bytes(), 0o644))
+	noError(t, os.WriteFile(filepath.Join(bundleDir, bundle.HistoryFile), packed.Bytes(), 0o644))
 
-	replace(reports.ProofFile, append(oldNew, was, digest())...)
-	noError(t, os.WriteFile(filepath.Join(bundleDir, reports.ManifestFile), manifest(files), 0o644))
+	replace(bundle.ProofFile, append(oldNew, was, digest())...)
+	noError(t, os.WriteFile(filepath.Join(bundleDir, bundle.ManifestFile), manifest(files), 0o644))
 }
 
 func TestRecordedVerdictsNeedASignature(t *testing.T) {
@@ -324,7 +325,7 @@ func TestEarlierFormatsAreStillChecked(t *testing.T) {
 		rewrite(t, bundleDir, change...)
 		proofCommand(t, exitUsage, []string{"verify", bundleDir}, says)
 	}
-	p, err := reports.ReadProof(filepath.Join(storedRun(t, "a1f2d20"), "tiny"))
+	p, err := bundle.ReadProof(filepath.Join(storedRun(t, "a1f2d20"), "tiny"))
 	noError(t, err)
 	if len(p.Faults) != 1 || p.Faults[0].Others != "seen bystander" {
 		t.Errorf("faults: %+v", p.Faults)
@@ -366,12 +367,12 @@ func TestFormerFieldsAreWritten(t *testing.T) {
 	out := t.TempDir()
 	bundleDir := filepath.Join(out, "one")
 	writeBundleOf(t, bundleDir, false, func(*reports.Evidence) {})
-	p, err := reports.ReadProof(bundleDir)
+	p, err := bundle.ReadProof(bundleDir)
 	noError(t, err)
 	ev := p.Evidence
 	noError(t, outdir.WriteIndex(out, reports.RunInfo{ID: ev.Plan.Run, Missing: []string{"network"}}))
 	for document, fields := range map[string][]string{
-		fileText(t, bundleDir, reports.ProofFile): {`"controls":[{"name":`, `"fired":true`,
+		fileText(t, bundleDir, bundle.ProofFile): {`"controls":[{"name":`, `"fired":true`,
 			`"run":"` + ev.Plan.Run + `","subject":{"kind":"membershipd"`},
 		fileText(t, out, outdir.IndexJSON): {`"title":"one"`, `"left_out":["network"]`, `"planned":["one"]`},
 	} {

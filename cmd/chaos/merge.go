@@ -12,7 +12,7 @@ import (
 	"github.com/dustin/go-humanize/english"
 	"github.com/spf13/cobra"
 
-	"github.com/unibus/unibus/reports"
+	"github.com/unibus/unibus/reports/bundle"
 	"github.com/unibus/unibus/reports/outdir"
 	"github.com/unibus/unibus/scenarios"
 	"github.com/unibus/unibus/scenarios/explore"
@@ -83,7 +83,7 @@ func mergeRun(w io.Writer, out string, shards []string) error {
 	defer func() { _ = lock.Close() }() // nothing was written
 	run := outdir.Run{Info: whole.Info}
 	for _, dir := range whole.Bundles {
-		p, _ := reports.ReadProof(dir) // Join has verified it
+		p, _ := bundle.ReadProof(dir) // Join has verified it
 		ev := p.Evidence
 		run.Plan, run.Scenarios, run.Families = ev.Plan, append(run.Scenarios, ev.Scenario), append(run.Families, ev.Family)
 	}

@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/unibus/unibus/reports"
+	"github.com/unibus/unibus/reports/bundle"
 	"github.com/unibus/unibus/reports/outdir"
 )
 
@@ -96,6 +97,6 @@ func TestMergeAcceptsAScenariosOwnSync(t *testing.T) {
 
 func damaged(t *testing.T, part string) string {
 	t.Helper()
-	cut(t, filepath.Join(part, "c", reports.HistoryFile))
+	cut(t, filepath.Join(part, "c", bundle.HistoryFile))
 	return part
 }

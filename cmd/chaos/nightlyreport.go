@@ -12,6 +12,7 @@ import (
 
 	"github.com/unibus/unibus/cmd/internal/nightly"
 	"github.com/unibus/unibus/reports"
+	"github.com/unibus/unibus/reports/bundle"
 	"github.com/unibus/unibus/reports/text"
 	"github.com/unibus/unibus/scenarios"
 )
@@ -89,7 +90,7 @@ func (n *nightlyRun) mergeColumn(c nightly.Column, shards []string) (proofs []re
 	for _, name := range names {
 		// Find the shard that ran the scenario. An unreadable proof counts as missing below.
 		for _, part := range parts {
-			if p, err := reports.ReadProof(filepath.Join(part, name)); err == nil {
+			if p, err := bundle.ReadProof(filepath.Join(part, name)); err == nil {
 				proofs = append(proofs, p)
 				break
 			}

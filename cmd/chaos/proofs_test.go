@@ -14,6 +14,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/unibus/unibus/reports"
+	"github.com/unibus/unibus/reports/bundle"
 	"github.com/unibus/unibus/reports/check"
 	"github.com/unibus/unibus/reports/gate"
 	"github.com/unibus/unibus/reports/history"
@@ -30,7 +31,7 @@ func writeBundle(t *testing.T, dir string, lost bool) {
 // writeBundleOf does that with an evidence that says something else too.
 func writeBundleOf(t *testing.T, dir string, lost bool, change func(*reports.Evidence)) {
 	t.Helper()
-	b, err := reports.Create(dir)
+	b, err := bundle.Create(dir)
 	if err != nil {
 		t.Fatal(err)
 	}

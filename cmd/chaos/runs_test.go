@@ -15,6 +15,7 @@ import (
 	"unicode"
 
 	"github.com/unibus/unibus/reports"
+	"github.com/unibus/unibus/reports/bundle"
 	"github.com/unibus/unibus/reports/outdir"
 	"github.com/unibus/unibus/scenarios/runner"
 )
@@ -55,7 +56,7 @@ func (f *proofsFolder) begin(letters string) (outdir.Run, []string) {
 
 func (f *proofsFolder) play(run outdir.Run, letters string, changes ...func(*reports.Evidence)) {
 	for _, letter := range letters {
-		f.attempt(run, letter, reports.ReadProof, changes...)
+		f.attempt(run, letter, bundle.ReadProof, changes...)
 	}
 }
 
@@ -91,8 +92,8 @@ func (f *proofsFolder) kill(run outdir.Run, letter rune, sealed bool, changes ..
 		f.attempt(run, letter, func(dir string) (reports.Proof, error) {
 			f.unjudge(dir)
 			if !sealed {
-				f.must(os.Remove(filepath.Join(dir, reports.ManifestFile)))
-				f.must(os.Remove(filepath.Join(dir, reports.EvidenceFile)))
+				f.must(os.Remove(filepath.Join(dir, bundle.ManifestFile)))
+				f.must(os.Remove(filepath.Join(dir, bundle.EvidenceFile)))
 			}
 			runtime.Goexit()
 			return reports.Proof{}, nil
@@ -103,13 +104,13 @@ func (f *proofsFolder) kill(run outdir.Run, letter rune, sealed bool, changes ..
 
 // unjudge turns a bundle back into what it was when its evidence was sealed.
 func (f *proofsFolder) unjudge(dir string) {
-	manifest, err := os.ReadFile(filepath.Join(dir, reports.ManifestFile))
+	manifest, err := os.ReadFile(filepath.Join(dir, bundle.ManifestFile))
 	f.must(err)
-	for _, name := range []string{reports.ProofFile, reports.ReportFile, reports.JUnitFile} {
+	for _, name := range []string{bundle.ProofFile, bundle.ReportFile, bundle.JUnitFile} {
 		manifest = regexp.MustCompile(`.*  `+name+`\n`).ReplaceAll(manifest, nil)
 		f.must(os.Remove(filepath.Join(dir, name)))
 	}
-	write(f.T, string(manifest), dir, reports.ManifestFile)
+	write(f.T, string(manifest), dir, bundle.ManifestFile)
 }
 
 func digestOfLetter(letter string) string { return "sha256:" + strings.Repeat(letter, 64) }
@@ -198,7 +199,7 @@ func TestTheGateNeverFallsBack(t *testing.T) {
 	f.gate(exitInconclusive, "no valid bundle")
 	killed, _ := f.begin("ab")
 	f.play(killed, "a")
-	write(t, "", f.dir, "b", reports.HistoryFile)
+	write(t, "", f.dir, "b", bundle.HistoryFile)
 	f.gate(exitInconclusive, "--out "+f.dir+" --run-id r3")
 	f.run("a")
 	f.gate(exitInconclusive, "--out "+f.dir+" --run-id r3")
@@ -219,7 +220,7 @@ func TestResumingIsNoRetry(t *testing.T) {
 	f.reopen(0, "ceg")
 	f.gate(exitFail, "fail          h")
 
-	first, err := reports.ReadProof(filepath.Join(f.dir, "c"+outdir.StalledSuffix))
+	first, err := bundle.ReadProof(filepath.Join(f.dir, "c"+outdir.StalledSuffix))
 	f.must(err)
 	f.play(run, "c", inconclusive, func(ev *reports.Evidence) { ev.Repeats = first.EvidenceDigest })
 	f.play(run, "e", interrupted)
@@ -255,12 +256,12 @@ func TestAUsersCopiesStayInPlace(t *testing.T) {
 	f := newProofsFolder(t)
 	f.run("ab")
 	f.must(os.CopyFS(filepath.Join(f.dir, "saved"), os.DirFS(filepath.Join(f.dir, "b"))))
-	write(t, "mine", f.dir, reports.JUnitFile)
+	write(t, "mine", f.dir, bundle.JUnitFile)
 	f.run("b")
 	f.gate(exitOK, "run r1, 2 bundles")
 	f.begin("")
 	if left, _ := fs.Glob(os.DirFS(f.dir), "[a-z]*"); !slices.Equal(left,
-		[]string{outdir.JournalFile, reports.JUnitFile, "saved"}) {
+		[]string{outdir.JournalFile, bundle.JUnitFile, "saved"}) {
 		t.Errorf("the folder has %q", left)
 	}
 }
@@ -303,7 +304,7 @@ func TestLargeRunsAreRemovedSooner(t *testing.T) {
 	var notes []string
 	for range 4 {
 		notes = f.run("a")
-		f.must(os.Truncate(filepath.Join(f.dir, "a", reports.EventsFile), 900<<20)) // sparse
+		f.must(os.Truncate(filepath.Join(f.dir, "a", bundle.EventsFile), 900<<20)) // sparse
 	}
 	if left, _ := fs.Glob(os.DirFS(f.dir), ".runs/*/a"); !slices.Equal(left, []string{".runs/2/a", ".runs/3/a"}) {
 		t.Errorf("%q are left; the last run said %q", left, notes)
@@ -316,8 +317,8 @@ func TestALaterLossCannotHide(t *testing.T) {
 	f.run("B", func(ev *reports.Evidence) { ev.Errors, ev.Interrupted = []string{"interrupted"}, true })
 	f.run("b")
 	f.gate(exitFail, "This binary has failed b")
-	write(t, "{", f.dir, ".runs", "2", "b", reports.ProofFile)
-	write(t, "{", f.dir, ".runs", "2", "b", reports.EvidenceFile)
+	write(t, "{", f.dir, ".runs", "2", "b", bundle.ProofFile)
+	write(t, "{", f.dir, ".runs", "2", "b", bundle.EvidenceFile)
 	f.gate(exitFail, "This binary has failed b")
 	f.must(os.Remove(filepath.Join(f.dir, outdir.JournalFile)))
 	f.gate(exitUsage, "may contain a failure")

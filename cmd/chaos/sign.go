@@ -16,6 +16,7 @@ import (
 
 	"github.com/unibus/unibus/reports"
 	"github.com/unibus/unibus/reports/attest"
+	"github.com/unibus/unibus/reports/bundle"
 	"github.com/unibus/unibus/reports/gate"
 	"github.com/unibus/unibus/reports/verify"
 	"github.com/unibus/unibus/sut/base/spelling"
@@ -69,7 +70,7 @@ func signCmd() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "sign --key FILE DIR...",
 		Short: "Verify proof bundles and sign them",
-		Long: `Verifies each bundle, or each bundle directly below DIR, and writes ` + reports.AttestationFile + `
+		Long: `Verifies each bundle, or each bundle directly below DIR, and writes ` + bundle.AttestationFile + `
 into it. It also signs the bundles of each earlier run in DIR that the gate may still check. The
 signature covers every file of the bundle, the binary under test, and the result. A signature shows
 who vouches for a bundle, not that the run passed: the proof of a failure can be signed too.
@@ -78,7 +79,7 @@ who vouches for a bundle, not that the run passed: the proof of a failure can be
 
   cosign verify-blob-attestation --key FILE.pub --insecure-ignore-tlog \
     --type https://in-toto.io/attestation/test-result/v0.1 \
-    --bundle DIR/` + reports.AttestationFile + ` DIR/MANIFEST
+    --bundle DIR/` + bundle.AttestationFile + ` DIR/MANIFEST
 
 Exit code 0: all are signed. 2: a bundle is not valid, or the key cannot be used.`,
 		Example: "  chaos keygen proof.key\n  chaos sign --key proof.key proofs",
@@ -140,7 +141,7 @@ func signBundle(dir string, k ed25519.PrivateKey) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	return fmt.Sprintf("signed  %s: %s, MANIFEST %s", dir, v.Status, v.Manifest), reports.WriteAttestation(dir, file)
+	return fmt.Sprintf("signed  %s: %s, MANIFEST %s", dir, v.Status, v.Manifest), bundle.WriteAttestation(dir, file)
 }
 
 // privateKey reads a signing key. Errors name the file and never its content.

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/unibus/unibus/reports"
+	"github.com/unibus/unibus/reports/bundle"
 )
 
 // expect runs a command line and holds its exit code and words against what is wanted.
@@ -57,7 +57,7 @@ func TestSignedProofs(t *testing.T) {
 	expect(t, exitFail, "old", "admit", "--key", key+publicSuffix, "--build", build, "--max-age", "1ns", statement)
 	// A bundle's own signature is no gate's statement, though the same key made it.
 	expect(t, exitUsage, "not a gate's", "admit", "--key", key+publicSuffix, "--build", build,
-		filepath.Join(dir, reports.AttestationFile))
+		filepath.Join(dir, bundle.AttestationFile))
 }
 
 // TestSignatureIsOfThisBundle: a signature does not serve another bundle, and a gate that fails
@@ -77,9 +77,9 @@ func TestSignatureIsOfThisBundle(t *testing.T) {
 	if _, err := os.Stat(statement); !os.IsNotExist(err) {
 		t.Errorf("a gate that failed left a statement: %v", err)
 	}
-	file, err := reports.ReadAttestation(good)
+	file, err := bundle.ReadAttestation(good)
 	if err == nil {
-		err = reports.WriteAttestation(bad, file)
+		err = bundle.WriteAttestation(bad, file)
 	}
 	if err != nil {
 		t.Fatal(err)

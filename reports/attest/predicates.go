@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/unibus/unibus/reports"
+	"github.com/unibus/unibus/reports/bundle"
 	"github.com/unibus/unibus/reports/verify"
 )
 
@@ -59,7 +60,7 @@ func Bundle(p reports.Proof, manifest string) (Statement, error) {
 		}
 	}
 	return state(TestResultType, r, Resource{Name: ev.Build.Kind, Digest: SHA256(ev.Build.Digest)},
-		Resource{Name: reports.ManifestFile, Digest: SHA256(manifest)})
+		Resource{Name: bundle.ManifestFile, Digest: SHA256(manifest)})
 }
 
 // Summary states that a build passed a gate. It is SLSA's verification summary. Its levels are
@@ -132,14 +133,14 @@ func confirms(s Statement, signed TestResult, v verify.Result) error {
 
 // openBundle checks the signature of a bundle's manifest.
 func openBundle(dir string, keys []ed25519.PublicKey) (r TestResult, s Statement, err error) {
-	file, err := reports.ReadAttestation(dir)
+	file, err := bundle.ReadAttestation(dir)
 	if err != nil {
 		return r, s, err
 	}
 	if s, err = Open(file, keys...); err != nil {
 		return r, s, err
 	}
-	manifest, err := reports.ManifestDigest(dir)
+	manifest, err := bundle.ManifestDigest(dir)
 	if err != nil {
 		return r, s, err
 	}

@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/unibus/unibus/reports"
+	"github.com/unibus/unibus/reports/bundle"
 	"github.com/unibus/unibus/reports/check"
 	"github.com/unibus/unibus/reports/gate"
 	"github.com/unibus/unibus/reports/history"
@@ -15,7 +16,7 @@ import (
 func TestPolicyAcceptsAKnownCost(t *testing.T) {
 	cost := check.Cost{Work: "put", Limits: []check.CostLimit{{Figure: "syncs", Ratio: 1.5}}}
 	cs := []reports.Claim{{ID: "put", Text: "It costs no more.", Spec: check.Of(cost), Expect: check.Pass}}
-	b, err := reports.Create(filepath.Join(t.TempDir(), "cost"))
+	b, err := bundle.Create(filepath.Join(t.TempDir(), "cost"))
 	must(t, err)
 	b.Recorder().Event(cost.Event("syncs", 2, 4))
 	sealed, err := b.Seal(reports.Evidence{Plan: plan("cost"), Scenario: "cost", Started: started, Claims: cs,

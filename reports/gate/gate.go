@@ -18,6 +18,7 @@ import (
 
 	"github.com/unibus/unibus/reports"
 	"github.com/unibus/unibus/reports/attest"
+	"github.com/unibus/unibus/reports/bundle"
 	"github.com/unibus/unibus/reports/check"
 	"github.com/unibus/unibus/reports/history"
 	"github.com/unibus/unibus/reports/outdir"
@@ -466,7 +467,7 @@ func Expand(args []string) ([]string, error) {
 		if st, err := os.Stat(a); err != nil || !st.IsDir() {
 			return nil, fmt.Errorf("%s is not a folder", a)
 		}
-		if reports.IsBundle(a) {
+		if bundle.Is(a) {
 			dirs = append(dirs, a)
 			continue
 		}
@@ -495,11 +496,11 @@ func bundlesOf(folder string) ([]string, error) {
 			return runs[i].Bundles(), nil
 		}
 	}
-	return reports.Bundles(folder)
+	return bundle.List(folder)
 }
 
 func checkListed(folder string) error {
-	below, noBundles := reports.Bundles(folder)
+	below, noBundles := bundle.List(folder)
 	listed, noIndex := outdir.Listed(folder)
 	for _, name := range listed {
 		if full := filepath.Join(folder, name); !slices.Contains(below, full) {

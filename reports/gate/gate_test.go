@@ -13,6 +13,7 @@ import (
 
 	"github.com/unibus/unibus/reports"
 	"github.com/unibus/unibus/reports/attest"
+	"github.com/unibus/unibus/reports/bundle"
 	"github.com/unibus/unibus/reports/check"
 	"github.com/unibus/unibus/reports/gate"
 	"github.com/unibus/unibus/reports/history"
@@ -70,7 +71,7 @@ const notRun = -1
 func testRun(t testing.TB, out string, p reports.Plan, name string, lost int, change func(*reports.Evidence)) string {
 	t.Helper()
 	dir := filepath.Join(out, name)
-	b, err := reports.Create(dir)
+	b, err := bundle.Create(dir)
 	must(t, err)
 	if lost == notRun {
 		sealed, err := b.Seal(reports.Evidence{Plan: p, Scenario: name, Family: name[:1], NotRun: "no network", Seed: 1,
@@ -315,7 +316,7 @@ func TestSignaturesAreCheckedFirst(t *testing.T) {
 	must(t, err)
 	key, err := attest.ParsePublic(public)
 	must(t, err)
-	must(t, os.WriteFile(filepath.Join(dir, reports.EvidenceFile), []byte("{"), 0o644))
+	must(t, os.WriteFile(filepath.Join(dir, bundle.EvidenceFile), []byte("{"), 0o644))
 	d := decide(t, "require: [a]\n", []string{dir}, key)
 	if d.Outcome != gate.BadProof || !strings.Contains(d.Findings[0].Reason, "not signed") {
 		t.Errorf("got %+v", d)

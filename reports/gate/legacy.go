@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/unibus/unibus/reports"
+	"github.com/unibus/unibus/reports/bundle"
 	"github.com/unibus/unibus/reports/check"
 	"github.com/unibus/unibus/reports/internal/former"
 	"github.com/unibus/unibus/reports/verify"
@@ -116,7 +117,7 @@ func checksDataSafety(s check.Spec) bool {
 
 // judgeByCatalogue checks an old bundle against the current catalogue's claims. The bundle does not record its
 // scenario's inputs, so the defaults are assumed.
-func (g Gate) judgeByCatalogue(s *reports.Sealed) (p reports.Proof, err error) {
+func (g Gate) judgeByCatalogue(s *bundle.Sealed) (p reports.Proof, err error) {
 	defer func() {
 		if x := recover(); x != nil { // a scenario may rely on events that only its current steps record
 			p = reports.Proof{}

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/unibus/unibus/reports"
+	"github.com/unibus/unibus/reports/bundle"
 	"github.com/unibus/unibus/reports/outdir"
 )
 
@@ -144,7 +145,7 @@ func (g Gate) chooseFromJournal(c *Choice, folder string, dirs []string) error {
 // then satisfies plannedBy, so the gate can choose it and report the damage.
 func runOf(present outdir.Attempt, all []outdir.Attempt) outdir.Run {
 	run := outdir.Run{Info: reports.RunInfo{ID: present.Run.ID}}
-	if p, err := reports.ReadProof(present.Dir); err == nil {
+	if p, err := bundle.ReadProof(present.Dir); err == nil {
 		run.Plan = p.Evidence.Plan
 	}
 	for _, a := range all {
@@ -161,7 +162,7 @@ func outputFolders(args []string) []string {
 	var folders []string
 	for _, arg := range args {
 		folder := filepath.Clean(arg)
-		isBundle := reports.IsBundle(folder)
+		isBundle := bundle.Is(folder)
 		if isBundle {
 			folder = filepath.Join(folder, "..")
 		}

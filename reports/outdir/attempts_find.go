@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/unibus/unibus/reports"
+	"github.com/unibus/unibus/reports/bundle"
 	"github.com/unibus/unibus/reports/internal/journal"
 )
 
@@ -124,7 +125,7 @@ func isFolder(parent string, e fs.DirEntry) bool {
 }
 
 func isBundleFile(e fs.DirEntry) bool {
-	return e.Name() == reports.HistoryFile || e.Name() == reports.EvidenceFile
+	return e.Name() == bundle.HistoryFile || e.Name() == bundle.EvidenceFile
 }
 
 // An attemptSet combines what several journal lines and bundles say about the same attempt.
@@ -161,13 +162,13 @@ func (s *attemptSet) add(line journal.Attempt) bool {
 
 // addBundle records the location of a bundle. If no journal lists the bundle, it also adds an attempt.
 func (s *attemptSet) addBundle(b foundBundle) {
-	if m, err := reports.ReadManifest(b.dir); err == nil {
+	if m, err := bundle.ReadManifest(b.dir); err == nil {
 		if journaled := s.byDigest[m.EvidenceDigest()]; journaled != nil { // the usual case; the proof need not be read
 			journaled.foundIn(b.dir)
 			return
 		}
 	}
-	if !reports.IsSealed(b.dir) {
+	if !bundle.IsSealed(b.dir) {
 		s.addUnsealed(b)
 		return
 	}
@@ -229,7 +230,7 @@ func (s *attemptSet) addUnsealed(b foundBundle) {
 // describeBundle returns what can be known of a bundle that has no verdict. Without readable evidence, that is only
 // the name of its folder and the time of the folder's last change.
 func describeBundle(b foundBundle) journal.Attempt {
-	ev, err := reports.ReadEvidence(b.dir)
+	ev, err := bundle.ReadEvidence(b.dir)
 	if err != nil {
 		// The folder is named after the scenario, with a suffix if the attempt was resumed or rerun.
 		name, _, _ := strings.Cut(filepath.Base(b.dir), unfinishedInfix)
@@ -247,10 +248,10 @@ func describeBundle(b foundBundle) journal.Attempt {
 // readOrComputeProof returns a sealed bundle's proof. If the proof is missing or damaged, it recomputes the proof in
 // memory.
 func readOrComputeProof(dir string) (reports.Proof, error) {
-	if proof, err := reports.ReadProof(dir); err == nil {
+	if proof, err := bundle.ReadProof(dir); err == nil {
 		return proof, nil
 	}
-	sealed, err := reports.Open(dir)
+	sealed, err := bundle.Open(dir)
 	if err != nil {
 		return reports.Proof{}, err
 	}

@@ -8,6 +8,7 @@ import (
 	"path/filepath"
 
 	"github.com/unibus/unibus/reports"
+	"github.com/unibus/unibus/reports/bundle"
 )
 
 // Files of an index.
@@ -29,7 +30,7 @@ func WriteIndex(out string, info reports.RunInfo) error {
 
 func writeIndex(out string, info reports.RunInfo) error {
 	runs, noRuns := readRuns(out)
-	dirs, noBundles := reports.Bundles(out)
+	dirs, noBundles := bundle.List(out)
 	if err := cmp.Or(noRuns, noBundles); err != nil {
 		return err
 	}
@@ -89,7 +90,7 @@ func newIndex(at string, info reports.RunInfo, dirs []string) reports.Index {
 
 func indexEntry(dir string) reports.IndexEntry {
 	e := reports.IndexEntry{Dir: filepath.Base(dir), Name: filepath.Base(dir), Status: reports.StatusInconclusive}
-	p, err := reports.ReadProof(dir)
+	p, err := bundle.ReadProof(dir)
 	if err != nil {
 		e.Why = "The proof cannot be read: " + err.Error()
 		return e

@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/unibus/unibus/reports"
+	"github.com/unibus/unibus/reports/bundle"
 	"github.com/unibus/unibus/reports/text"
 	"github.com/unibus/unibus/reports/verify"
 )
@@ -137,7 +138,7 @@ func (c *Consistent) Add(dir string, ev reports.Evidence) string {
 				dir, was.dir, p[0], text.BriefJSON(cmp.Or(p[1], "(none)")), text.BriefJSON(cmp.Or(was.value, "(none)")))
 		}
 	}
-	if !reports.RecordsPlan(ev) { // the bundles that are there stand for the plan
+	if !bundle.RecordsPlan(ev) { // the bundles that are there stand for the plan
 		c.Plan.Scenarios = slices.Compact(slices.Sorted(slices.Values(append(c.Plan.Scenarios, ev.Scenario))))
 		return ""
 	}

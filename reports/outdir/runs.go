@@ -12,6 +12,7 @@ import (
 	"strings"
 
 	"github.com/unibus/unibus/reports"
+	"github.com/unibus/unibus/reports/bundle"
 )
 
 // This file records which run wrote which bundles, so that several runs can share an output folder without destroying
@@ -156,7 +157,7 @@ func (r Run) Bundles() (dirs []string) {
 		if r.owns(name) {
 			dir = filepath.Join(r.out, name)
 		}
-		if reports.HasProof(dir) {
+		if bundle.HasProof(dir) {
 			dirs = append(dirs, dir)
 		}
 	}
@@ -187,7 +188,7 @@ func newestBundles(out string) ([]string, error) {
 	case err != nil:
 		return nil, err
 	case len(runs) == 0:
-		return reports.Bundles(out)
+		return bundle.List(out)
 	}
 	return runs[0].Bundles(), nil
 }

@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/unibus/unibus/reports"
+	"github.com/unibus/unibus/reports/bundle"
 	"github.com/unibus/unibus/reports/text"
 )
 
@@ -25,7 +26,7 @@ import (
 const suiteLog = "ginkgo.log"
 
 // suiteFiles are the files that a Ginkgo run writes in addition to its bundles and its index.
-var suiteFiles = []string{reports.JUnitFile, suiteLog}
+var suiteFiles = []string{bundle.JUnitFile, suiteLog}
 
 // Begin records r as the newest run of the output folder out, which the caller must have locked. It moves away the
 // bundles that r would overwrite, and prunes earlier runs that exceed the limits. notes describes both for the user.
@@ -122,7 +123,7 @@ func moveBundlesToRuns(out string, runs []Run, scenarios []string) (notes []stri
 	for i, r := range runs {
 		names := slices.DeleteFunc(folderNames(r.Scenarios...), func(name string) bool {
 			needed := len(scenarios) == 0 || slices.Contains(scenarios, strings.TrimSuffix(name, StalledSuffix))
-			return !needed || !r.owns(name) || !reports.IsBundle(filepath.Join(out, name))
+			return !needed || !r.owns(name) || !bundle.Is(filepath.Join(out, name))
 		})
 		if len(names) > 0 {
 			notes = append(notes, fmt.Sprintf("moved %s of an earlier run to %s", text.Plural(len(names), "bundle"), r.Dir()))
@@ -202,13 +203,13 @@ func reconstructRuns(out string, needed []string) ([]Run, error) {
 	if err != nil {
 		return nil, err
 	}
-	dirs, err := reports.Bundles(out)
+	dirs, err := bundle.List(out)
 	if err != nil {
 		return nil, err
 	}
 	byID := map[string]Run{}
 	for _, dir := range dirs {
-		ev, evidenceErr := reports.ReadEvidence(dir)
+		ev, evidenceErr := bundle.ReadEvidence(dir)
 		name := filepath.Base(dir)
 		runID := ev.Plan.Run
 		namedAfterScenario := slices.Contains(folderNames(ev.Scenario), name)

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/unibus/unibus/reports"
+	"github.com/unibus/unibus/reports/bundle"
 )
 
 // This file keeps an output folder from growing without limit. A run writes a bundle, a directory of evidence, for
@@ -72,9 +73,9 @@ func (r Run) superseded(runs []Run) bool {
 
 // size returns the total size of the readable bundles in [Run.Dir].
 func (r Run) size() (bytes int64) {
-	dirs, _ := reports.Bundles(r.Dir())
+	dirs, _ := bundle.List(r.Dir())
 	for _, dir := range dirs {
-		bytes += reports.Size(dir)
+		bytes += bundle.Size(dir)
 	}
 	return bytes
 }
@@ -82,9 +83,9 @@ func (r Run) size() (bytes int64) {
 // remove deletes the bundles in [Run.Dir], but no file that the run did not write. The record is kept until the run is
 // superseded, so that the gate does not fall back to an older run.
 func (r Run) remove(runs []Run) error {
-	dirs, err := reports.Bundles(r.Dir())
+	dirs, err := bundle.List(r.Dir())
 	for _, dir := range dirs {
-		err = errors.Join(err, reports.RemoveBundle(dir))
+		err = errors.Join(err, bundle.Remove(dir))
 	}
 	switch {
 	case err != nil:

@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/unibus/unibus/reports"
+	"github.com/unibus/unibus/reports/bundle"
 )
 
 // This file prepares an output folder for resuming a run. The top level of that folder has a bundle, a directory of
@@ -68,7 +69,7 @@ func (r Run) moveUnlessFinal(dir string) error {
 	if !reports.Exists(dir) {
 		return nil
 	}
-	if !reports.IsSealed(dir) { // killed before it was sealed
+	if !bundle.IsSealed(dir) { // killed before it was sealed
 		return r.keepAttempt(dir)
 	}
 	switch p, err := finalProof(dir); {
@@ -85,10 +86,10 @@ func (r Run) moveUnlessFinal(dir string) error {
 // finalProof returns the proof of a sealed bundle. If the run was killed after sealing, finalProof first checks the
 // claims and writes the proof, because the evidence may show a failure.
 func finalProof(dir string) (reports.Proof, error) {
-	if reports.HasProof(dir) {
-		return reports.ReadProof(dir)
+	if bundle.HasProof(dir) {
+		return bundle.ReadProof(dir)
 	}
-	sealed, err := reports.Open(dir)
+	sealed, err := bundle.Open(dir)
 	if err != nil {
 		return reports.Proof{}, err
 	}
@@ -111,7 +112,7 @@ func (r Run) keepAttempt(dir string) error {
 func (r Run) Resumable() bool {
 	final := 0
 	for _, dir := range r.Bundles() {
-		if p, err := reports.ReadProof(dir); err == nil && !p.Unfinished() && !p.MayRerun() {
+		if p, err := bundle.ReadProof(dir); err == nil && !p.Unfinished() && !p.MayRerun() {
 			final++
 		}
 	}

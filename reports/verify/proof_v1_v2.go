@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/unibus/unibus/reports"
+	"github.com/unibus/unibus/reports/bundle"
 	"github.com/unibus/unibus/reports/check"
 	"github.com/unibus/unibus/reports/text"
 )
@@ -20,7 +21,7 @@ import (
 
 // verifyLegacyProof verifies the stored proof of a bundle from an earlier version. The result keeps the recorded
 // verdicts, and lists the claims for which this version reaches a different verdict.
-func verifyLegacyProof(stored reports.Proof, sealed *reports.Sealed) (*judgement, error) {
+func verifyLegacyProof(stored reports.Proof, sealed *bundle.Sealed) (*judgement, error) {
 	if err := compareWithEvidence(stored, sealed); err != nil {
 		return nil, err
 	}
@@ -54,7 +55,7 @@ func verifyLegacyProof(stored reports.Proof, sealed *reports.Sealed) (*judgement
 }
 
 // compareWithEvidence checks the parts of a stored proof that do not depend on the version of the checkers.
-func compareWithEvidence(stored reports.Proof, sealed *reports.Sealed) error {
+func compareWithEvidence(stored reports.Proof, sealed *bundle.Sealed) error {
 	var c comparison
 	c.differ("evidence", stored.Evidence, sealed.Evidence)
 	c.differ("digest of the evidence", stored.EvidenceDigest, sealed.EvidenceDigest())
@@ -72,7 +73,7 @@ func compareWithEvidence(stored reports.Proof, sealed *reports.Sealed) error {
 
 // impossibleInAnyVersion reports whether no change in the checkers can explain why the recorded result was differs
 // from the recomputed result now.
-func impossibleInAnyVersion(was, now reports.ClaimResult, sealed *reports.Sealed) bool {
+func impossibleInAnyVersion(was, now reports.ClaimResult, sealed *bundle.Sealed) bool {
 	onlySatisfiedDiffers := was.Result.Verdict == now.Result.Verdict && was.Result.Code == now.Result.Code
 	wronglySatisfied := was.Satisfied && was.Result.Verdict != was.Claim.Expect
 	if onlySatisfiedDiffers || wronglySatisfied {
@@ -110,7 +111,7 @@ func (j *judgement) addCaveat(what string) {
 
 // onlyRulesDiffer reports whether the stored and the recomputed proof disagree, and revisions of the rules explain
 // every disagreement.
-func onlyRulesDiffer(stored, recomputed reports.Proof, sealed *reports.Sealed) (explained bool) {
+func onlyRulesDiffer(stored, recomputed reports.Proof, sealed *bundle.Sealed) (explained bool) {
 	revised := func(c reports.Claim) bool { return reports.RulesChangedFor(c, sealed.Evidence, sealed.History) }
 	for i := range min(len(stored.Claims), len(recomputed.Claims)) {
 		if verdictOf(stored.Claims[i]) == verdictOf(recomputed.Claims[i]) {

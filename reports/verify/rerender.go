@@ -4,7 +4,7 @@ import (
 	"errors"
 	"fmt"
 
-	"github.com/unibus/unibus/reports"
+	"github.com/unibus/unibus/reports/bundle"
 )
 
 // Rerender draws report.html of a finished bundle again and returns its path. Everything else in
@@ -19,12 +19,12 @@ func Rerender(dir string) (string, error) {
 }
 
 func rerender(dir string) (string, error) {
-	m, err := reports.ReadManifest(dir)
+	m, err := bundle.ReadManifest(dir)
 	if err != nil {
 		return "", err
 	}
-	if err := errors.Join(m.CheckFinished(), m.Without(reports.ReportFile).CheckFiles(dir,
-		reports.ReportFile)); err != nil {
+	if err := errors.Join(m.CheckFinished(), m.Without(bundle.ReportFile).CheckFiles(dir,
+		bundle.ReportFile)); err != nil {
 		return "", err
 	}
 	v, err := rejudge(dir, m)

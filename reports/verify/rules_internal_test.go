@@ -4,6 +4,7 @@ import (
 	"testing"
 
 	"github.com/unibus/unibus/reports"
+	"github.com/unibus/unibus/reports/bundle"
 	"github.com/unibus/unibus/reports/check"
 	"github.com/unibus/unibus/reports/history"
 )
@@ -24,7 +25,7 @@ func TestOnlyRevisedRulesKeepARecordedVerdict(t *testing.T) {
 		"a rule revised twice":   {check.Retention{}, `{}`, 2, true},
 		"today's rules":          {intact, `{"max_bytes":100}`, reports.RulesRevision, false},
 	} {
-		s := &reports.Sealed{Evidence: reports.Evidence{Rules: c.rules}, History: &history.History{Events: []history.Event{
+		s := &bundle.Sealed{Evidence: reports.Evidence{Rules: c.rules}, History: &history.History{Events: []history.Event{
 			history.MetadataEvent("first", history.Metadata{Target: "S", Config: c.config, Use: &history.Use{Name: "S"}})}}}
 		proof := func(v check.Verdict) reports.Proof {
 			return reports.Proof{Claims: []reports.ClaimResult{{Claim: reports.Claim{Spec: check.Of(c.checker)},
@@ -38,8 +39,8 @@ func TestOnlyRevisedRulesKeepARecordedVerdict(t *testing.T) {
 
 func TestARunThatEarlierRulesLeftUnjudgedStaysValid(t *testing.T) {
 	claims := []reports.Claim{{Spec: check.Of(check.ConsumerDelivery{})}}
-	old := &reports.Sealed{Evidence: reports.Evidence{EachObject: true, Claims: claims, Rules: 6}}
-	today := &reports.Sealed{Evidence: reports.Evidence{EachObject: true, Claims: claims, Rules: reports.RulesRevision}}
+	old := &bundle.Sealed{Evidence: reports.Evidence{EachObject: true, Claims: claims, Rules: 6}}
+	today := &bundle.Sealed{Evidence: reports.Evidence{EachObject: true, Claims: claims, Rules: reports.RulesRevision}}
 	unjudged, passed := reports.Proof{Status: reports.StatusInconclusive}, reports.Proof{Status: reports.StatusPass}
 	if !onlyRulesDiffer(unjudged, passed, old) {
 		t.Error("the old bundle is invalid")

@@ -15,6 +15,7 @@ import (
 	"os"
 
 	"github.com/unibus/unibus/reports"
+	"github.com/unibus/unibus/reports/bundle"
 	"github.com/unibus/unibus/reports/check"
 	"github.com/unibus/unibus/reports/text"
 )
@@ -39,8 +40,8 @@ type Result struct {
 	// although this version cannot judge them, or judges them otherwise.
 	NotConfirmed []string `json:"not_confirmed,omitempty"`
 	// Proof is this program's own judgement, or the recorded one of an earlier format; nil unless OK.
-	Proof  *reports.Proof  `json:"-"`
-	Sealed *reports.Sealed `json:"-"` // what was judged; nil unless OK
+	Proof  *reports.Proof `json:"-"`
+	Sealed *bundle.Sealed `json:"-"` // what was judged; nil unless OK
 	// Recorded is true if Proof is what the bundle says, and not this program's judgement.
 	Recorded bool `json:"-"`
 }
@@ -64,7 +65,7 @@ func verify(dir string, v *Result) error {
 	if st, err := os.Stat(dir); err != nil || !st.IsDir() {
 		return fmt.Errorf("%w: there is no such folder", reports.ErrIncomplete)
 	}
-	m, err := reports.ReadManifest(dir)
+	m, err := bundle.ReadManifest(dir)
 	if err != nil {
 		return err
 	}
@@ -98,7 +99,7 @@ func verify(dir string, v *Result) error {
 
 // judgement is a bundle's evidence, judged again.
 type judgement struct {
-	sealed    *reports.Sealed
+	sealed    *bundle.Sealed
 	proof     reports.Proof
 	sameJudge bool // the proof on disk was made by this very program
 
@@ -109,18 +110,18 @@ type judgement struct {
 
 // rejudge judges a bundle's evidence and compares the result with its proof.json. When they
 // disagree, both the judgement and an error are returned.
-func rejudge(dir string, m reports.Manifest) (*judgement, error) {
-	said, renamed, err := reports.ReadProofWithRenamedFields(dir)
+func rejudge(dir string, m bundle.Manifest) (*judgement, error) {
+	said, renamed, err := bundle.ReadProofWithRenamedFields(dir)
 	if err != nil {
 		return nil, err
 	}
-	s, err := reports.OpenWith(dir, m)
+	s, err := bundle.OpenWith(dir, m)
 	if err != nil {
 		return nil, err
 	}
-	if want := reports.ProofFormatFor(s.Evidence); said.Format != want {
-		return nil, fmt.Errorf("%w: %s is %q, and %s is %q", reports.ErrTampered, reports.ProofFile, said.Format,
-			reports.EvidenceFile,
+	if want := bundle.ProofFormatFor(s.Evidence); said.Format != want {
+		return nil, fmt.Errorf("%w: %s is %q, and %s is %q", reports.ErrTampered, bundle.ProofFile, said.Format,
+			bundle.EvidenceFile,
 			s.Evidence.Format)
 	}
 	if said.Format != reports.ProofFormat {
@@ -214,11 +215,11 @@ func verdictOf(r reports.ClaimResult) claimVerdict {
 }
 
 // sameEvents compares events.jsonl with the history that it was derived from.
-func sameEvents(dir string, m reports.Manifest, s *reports.Sealed) error {
-	if _, ok := m[reports.EventsFile]; !ok {
+func sameEvents(dir string, m bundle.Manifest, s *bundle.Sealed) error {
+	if _, ok := m[bundle.EventsFile]; !ok {
 		return nil
 	}
-	return sameFile(dir, reports.EventsFile, reports.EventLines(s.History))
+	return sameFile(dir, bundle.EventsFile, reports.EventLines(s.History))
 }
 
 // compareDrawn draws the files for people again, so that no report shows what the proof does not
@@ -227,16 +228,16 @@ func compareDrawn(j *judgement, v *Result) error {
 	dir := j.sealed.Dir()
 	junit, err1 := reports.JUnitXML(j.proof)
 	html, err2 := j.sealed.Report(j.proof)
-	drawn, err3 := reports.ReadSmall(dir, reports.ReportFile)
+	drawn, err3 := reports.ReadSmall(dir, bundle.ReportFile)
 	if err := errors.Join(err1, err2, err3); err != nil {
 		return err
 	}
 	if !bytes.Contains(drawn, []byte(reports.RendererTag())) {
-		v.Notes = append(v.Notes, "another version of chaos drew "+reports.ReportFile+"; it was not compared. `chaos report` "+
+		v.Notes = append(v.Notes, "another version of chaos drew "+bundle.ReportFile+"; it was not compared. `chaos report` "+
 			"draws it again")
-		return sameFile(dir, reports.JUnitFile, junit)
+		return sameFile(dir, bundle.JUnitFile, junit)
 	}
-	return errors.Join(sameFile(dir, reports.JUnitFile, junit), sameFile(dir, reports.ReportFile, html))
+	return errors.Join(sameFile(dir, bundle.JUnitFile, junit), sameFile(dir, bundle.ReportFile, html))
 }
 
 func sameFile(dir, name string, want []byte) error {

@@ -11,6 +11,7 @@ import (
 	"testing"
 
 	"github.com/unibus/unibus/reports"
+	"github.com/unibus/unibus/reports/bundle"
 	"github.com/unibus/unibus/reports/check"
 	"github.com/unibus/unibus/reports/history"
 	"github.com/unibus/unibus/reports/internal/sample"
@@ -60,12 +61,12 @@ func TestForgery(t *testing.T) {
 	}
 	rewrite := func(f func(*reports.Proof)) func(testing.TB, string) {
 		return func(t testing.TB, dir string) {
-			p, err := reports.ReadProof(dir)
+			p, err := bundle.ReadProof(dir)
 			must(t, err)
 			f(&p)
 			b, err := json.MarshalIndent(p, "", "  ")
 			must(t, err)
-			must(t, os.WriteFile(filepath.Join(dir, reports.ProofFile), b, 0o644))
+			must(t, os.WriteFile(filepath.Join(dir, bundle.ProofFile), b, 0o644))
 		}
 	}
 	lossy := func(t testing.TB, dir string) {
@@ -73,7 +74,7 @@ func TestForgery(t *testing.T) {
 		h.Items = h.Items[:50]
 		b, err := sample.EncodeHistory(h)
 		must(t, err)
-		must(t, os.WriteFile(filepath.Join(dir, reports.HistoryFile), sample.Pack(b), 0o644))
+		must(t, os.WriteFile(filepath.Join(dir, bundle.HistoryFile), sample.Pack(b), 0o644))
 	}
 	for name, c := range map[string]struct {
 		do   func(testing.TB, string)
@@ -106,40 +107,40 @@ func TestForgery(t *testing.T) {
 			p.Faults = append(p.Faults,
 				history.FaultRun{Name: "x"})
 		}), reports.ErrDisagree, "faults"},
-		"subject everywhere": {replace(reports.EvidenceFile, sample.DigestA, sample.DigestB), reports.ErrDisagree,
+		"subject everywhere": {replace(bundle.EvidenceFile, sample.DigestA, sample.DigestB), reports.ErrDisagree,
 			"digest of the evidence"},
-		"bound in evidence": {replace(reports.EvidenceFile, `"min_acked": 50`, `"min_acked": 5`), reports.ErrDisagree,
+		"bound in evidence": {replace(bundle.EvidenceFile, `"min_acked": 50`, `"min_acked": 5`), reports.ErrDisagree,
 			"evidence"},
 		"history": {lossy, reports.ErrDisagree, "verdict of claim stream-intact"},
 		"log":     {replace("logs/n1.log", "ready", "READY"), reports.ErrDisagree, "digest of the evidence"},
-		"events": {replace(reports.EventsFile, "steady", "stormy"), reports.ErrDisagree,
-			reports.EventsFile},
-		"junit": {replace(reports.JUnitFile, `failures="0"`, `failures="1"`), reports.ErrDisagree,
-			reports.JUnitFile},
-		"report": {replace(reports.ReportFile, "PASS", "FAIL"), reports.ErrDisagree, reports.ReportFile},
-		"unknown field": {replace(reports.ProofFile, `"format"`, `"x": 1, "format"`), reports.ErrTampered,
+		"events": {replace(bundle.EventsFile, "steady", "stormy"), reports.ErrDisagree,
+			bundle.EventsFile},
+		"junit": {replace(bundle.JUnitFile, `failures="0"`, `failures="1"`), reports.ErrDisagree,
+			bundle.JUnitFile},
+		"report": {replace(bundle.ReportFile, "PASS", "FAIL"), reports.ErrDisagree, bundle.ReportFile},
+		"unknown field": {replace(bundle.ProofFile, `"format"`, `"x": 1, "format"`), reports.ErrTampered,
 			"unknown field"},
-		"another format": {replace(reports.ProofFile, reports.ProofFormat, "unibus-proof/9"), reports.ErrFormat,
+		"another format": {replace(bundle.ProofFile, reports.ProofFormat, "unibus-proof/9"), reports.ErrFormat,
 			"run the scenario again"},
 		"trailing": {func(t testing.TB, dir string) {
-			sample.AppendTo(t, filepath.Join(dir, reports.ProofFile),
+			sample.AppendTo(t, filepath.Join(dir, bundle.ProofFile),
 				"{}")
 		}, reports.ErrTampered, "after top-level value"},
 		"no history": {func(t testing.TB, dir string) {
 			must(t,
-				os.Remove(filepath.Join(dir, reports.HistoryFile)))
-		}, reports.ErrIncomplete, reports.HistoryFile},
+				os.Remove(filepath.Join(dir, bundle.HistoryFile)))
+		}, reports.ErrIncomplete, bundle.HistoryFile},
 		"no proof": {func(t testing.TB, dir string) {
 			must(t,
-				os.Remove(filepath.Join(dir, reports.ProofFile)))
-		}, reports.ErrIncomplete, reports.ProofFile},
+				os.Remove(filepath.Join(dir, bundle.ProofFile)))
+		}, reports.ErrIncomplete, bundle.ProofFile},
 		"history is junk": {func(t testing.TB, dir string) {
-			must(t, os.WriteFile(filepath.Join(dir, reports.HistoryFile), []byte("junk"), 0o644))
+			must(t, os.WriteFile(filepath.Join(dir, bundle.HistoryFile), []byte("junk"), 0o644))
 		}, reports.ErrTampered, "history"},
 		"history is cut": {func(t testing.TB, dir string) {
 			b, err := sample.EncodeHistory(sample.SmallHistory())
 			must(t, err)
-			must(t, os.WriteFile(filepath.Join(dir, reports.HistoryFile), sample.Pack(b[:len(b)-5]), 0o644))
+			must(t, os.WriteFile(filepath.Join(dir, bundle.HistoryFile), sample.Pack(b[:len(b)-5]), 0o644))
 		}, reports.ErrTampered, "cut short"},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -161,12 +162,12 @@ func TestExtraThings(t *testing.T) {
 		"link":          func(dir string) error { return os.Symlink("proof.json", filepath.Join(dir, "logs/l")) },
 		"linked folder": func(dir string) error { return os.Symlink("/", filepath.Join(dir, "logs/root")) },
 		"file as link": func(dir string) error {
-			p := filepath.Join(dir, reports.ProofFile)
+			p := filepath.Join(dir, bundle.ProofFile)
 			away := filepath.Join(filepath.Dir(dir), "proof-elsewhere.json")
 			return errors.Join(os.Rename(p, away), os.Symlink(away, p))
 		},
 		"manifest as link": func(dir string) error {
-			p := filepath.Join(dir, reports.ManifestFile)
+			p := filepath.Join(dir, bundle.ManifestFile)
 			away := filepath.Join(filepath.Dir(dir), "manifest-elsewhere")
 			return errors.Join(os.Rename(p, away), os.Symlink(away, p))
 		},
@@ -185,7 +186,7 @@ func TestExtraThings(t *testing.T) {
 func TestBombs(t *testing.T) {
 	endless := `{"format":"` + history.Format + `","start":"2026-01-01T00:00:00Z"}` + "\n" + strings.Repeat(" ", 64<<20)
 	dir := sample.SmallBundle(t)
-	must(t, os.WriteFile(filepath.Join(dir, reports.HistoryFile), sample.Pack([]byte(endless)), 0o644))
+	must(t, os.WriteFile(filepath.Join(dir, bundle.HistoryFile), sample.Pack([]byte(endless)), 0o644))
 	must(t, sample.Rehash(dir))
 	if _, err := verify.Bundle(dir); !errors.Is(err, reports.ErrTampered) {
 		t.Errorf("one endless line: got %v", err)
@@ -213,7 +214,7 @@ func TestLogChangedAfterSealIsFound(t *testing.T) {
 
 func TestRerender(t *testing.T) {
 	dir := sample.SmallBundle(t)
-	path := filepath.Join(dir, reports.ReportFile)
+	path := filepath.Join(dir, bundle.ReportFile)
 	want := sample.Read(t, path)
 	must(t, os.WriteFile(path, []byte("<p>old looks</p>"), 0o644))
 	at, err := verify.Rerender(dir)
@@ -234,7 +235,7 @@ func TestReportOfAnotherVersionIsNoted(t *testing.T) {
 	otherGo := strings.Replace(reports.RendererTag(), " go1.", " go0.", 1)
 	for _, tag := range []string{"chaos other", otherGo} {
 		dir := sample.SmallBundle(t)
-		path := filepath.Join(dir, reports.ReportFile)
+		path := filepath.Join(dir, bundle.ReportFile)
 		must(t, os.WriteFile(path, bytes.ReplaceAll(sample.Read(t, path), []byte(reports.RendererTag()), []byte(tag)), 0o644))
 		must(t, sample.Rehash(dir))
 		rep, err := verify.Bundle(dir)

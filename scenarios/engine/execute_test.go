@@ -15,6 +15,7 @@ import (
 
 	"github.com/unibus/unibus/faults"
 	"github.com/unibus/unibus/reports"
+	"github.com/unibus/unibus/reports/bundle"
 	"github.com/unibus/unibus/reports/check"
 	"github.com/unibus/unibus/reports/history"
 	"github.com/unibus/unibus/scenarios/engine"
@@ -347,7 +348,7 @@ func TestExecuteRefusesAFolderWithOtherFiles(t *testing.T) {
 		t.Fatal(err)
 	}
 	_, _, err := engine.Execute(t.Context(), enginetest.Scenario(engine.StartAll()), set)
-	if !errors.Is(err, reports.ErrNotEmpty) || len(b.Clusters) > 0 {
+	if !errors.Is(err, bundle.ErrNotEmpty) || len(b.Clusters) > 0 {
 		t.Errorf("error %v, %d clusters", err, len(b.Clusters))
 	}
 }

@@ -16,6 +16,7 @@ import (
 
 	"github.com/unibus/unibus/faults"
 	"github.com/unibus/unibus/reports"
+	"github.com/unibus/unibus/reports/bundle"
 	"github.com/unibus/unibus/reports/check"
 	"github.com/unibus/unibus/reports/history"
 	"github.com/unibus/unibus/scenarios/internal/base/failover"
@@ -60,7 +61,7 @@ type Run struct {
 	AdminKeys map[string]string // public keys of the scenario's first administrators, by name
 	SiteKey   string            // public key by which the second site connects to the first one
 
-	bundle    *reports.Bundle
+	bundle    *bundle.Bundle
 	started   time.Time
 	running   []*activeWorkload
 	paused    []*activeWorkload
@@ -110,7 +111,7 @@ func Execute(ctx context.Context, s Scenario, set Settings) (reports.Proof, stri
 }
 
 // Record runs a scenario like Execute, but does not seal and judge the bundle: see
-// [reports.Recorded].
+// [bundle.Recorded].
 func Record(ctx context.Context, s Scenario, set Settings) (reports.Evidence, error) {
 	r, ev, err := record(ctx, s, set)
 	if err != nil {
@@ -122,7 +123,7 @@ func Record(ctx context.Context, s Scenario, set Settings) (reports.Evidence, er
 func record(ctx context.Context, s Scenario, set Settings) (*Run, reports.Evidence, error) {
 	set, done, missing := set.withHosts(ctx, s)
 	defer done()
-	b, err := reports.Create(filepath.Join(set.OutDir, s.Name))
+	b, err := bundle.Create(filepath.Join(set.OutDir, s.Name))
 	if err != nil {
 		return nil, reports.Evidence{}, fmt.Errorf("create bundle: %w", err)
 	}

@@ -6,6 +6,7 @@ import (
 	"os"
 
 	"github.com/unibus/unibus/reports"
+	"github.com/unibus/unibus/reports/bundle"
 	"github.com/unibus/unibus/reports/history"
 	"github.com/unibus/unibus/scenarios/internal/base/redact"
 )
@@ -37,7 +38,7 @@ func (r *Run) hideSecrets(ev reports.Evidence) (_ reports.Evidence, err error) {
 		ev.Errors = append(ev.Errors, err.Error())
 	}
 	dir := r.bundle.Dir()
-	r.bundle = reports.Recorded(dir) // an aborted bundle cannot be sealed, so open the directory anew
+	r.bundle = bundle.Recorded(dir) // an aborted bundle cannot be sealed, so open the directory anew
 	r.Rec.Last(func(h *history.History) { ev, err = redact.Bundle(dir, ev, h, secrets) })
 	if err != nil {
 		return ev, errors.Join(fmt.Errorf("cannot redact secrets, so the bundle is deleted: %w", err), os.RemoveAll(dir))

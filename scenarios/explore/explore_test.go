@@ -12,6 +12,7 @@ import (
 
 	"github.com/unibus/unibus/faults"
 	"github.com/unibus/unibus/reports"
+	"github.com/unibus/unibus/reports/bundle"
 	"github.com/unibus/unibus/scenarios/engine"
 	"github.com/unibus/unibus/scenarios/explore"
 	"github.com/unibus/unibus/sut/cluster"
@@ -64,7 +65,7 @@ func TestFindReplayShrink(t *testing.T) {
 		if text := log.String(); !strings.Contains(text, `> n1:4222 "CONNECT {...}`) || strings.Contains(text, `"sig\"`) {
 			t.Error("the log does not show the clients' logins, or shows their credentials")
 		}
-		p, err := reports.ReadProof(filepath.Join(out, explore.ScenarioName))
+		p, err := bundle.ReadProof(filepath.Join(out, explore.ScenarioName))
 		if err != nil || p.Status != reports.StatusFail || p.Evidence.Harness != s.Harness {
 			t.Errorf("the report says %q, by %v (%v)", p.Status, p.Evidence.Harness, err)
 		}

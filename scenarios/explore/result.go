@@ -13,6 +13,7 @@ import (
 	"github.com/klauspost/compress/zstd"
 
 	"github.com/unibus/unibus/reports"
+	"github.com/unibus/unibus/reports/bundle"
 	"github.com/unibus/unibus/reports/check"
 	"github.com/unibus/unibus/reports/history"
 	"github.com/unibus/unibus/scenarios/checkup"
@@ -218,7 +219,7 @@ func evidence(harness *simulation.Machine) (ev reports.Evidence, h *history.Hist
 	if ev, err = simulated.Evidence(harness); err != nil {
 		return ev, nil, err
 	}
-	b, err := harness.Root.Read(path.Join(simulated.OutDir, ev.Scenario, reports.HistoryFile))
+	b, err := harness.Root.Read(path.Join(simulated.OutDir, ev.Scenario, bundle.HistoryFile))
 	if err != nil {
 		return ev, nil, fmt.Errorf("read the history: %w", err)
 	}

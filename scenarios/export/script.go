@@ -11,6 +11,7 @@ import (
 	"golang.org/x/mod/semver"
 
 	"github.com/unibus/unibus/reports"
+	"github.com/unibus/unibus/reports/bundle"
 	"github.com/unibus/unibus/reports/check"
 	"github.com/unibus/unibus/scenarios/internal/plan"
 	"github.com/unibus/unibus/scenarios/internal/run/planfile"
@@ -25,7 +26,7 @@ import (
 // ReadScript returns the test for path, which is an experiment or plan file with a script, or the bundle of a run of
 // such a file. ok is false if path is neither a file nor a bundle with a script.
 func ReadScript(path string) (t ScriptTest, ok bool, err error) {
-	scriptFile := filepath.Join(reports.Recorded(path).LogDir(), plan.ScriptFile)
+	scriptFile := filepath.Join(bundle.Recorded(path).LogDir(), plan.ScriptFile)
 	switch {
 	case isFile(path):
 		t, err = scriptOfFile(path)
@@ -70,11 +71,11 @@ func scriptOfFile(path string) (ScriptTest, error) {
 // scriptOfBundle returns the test for the bundle in dir, whose plan is in scriptFile. The script is annotated with the
 // answers that the run got, and the test looks for one of the claims that failed.
 func scriptOfBundle(dir, scriptFile string) (t ScriptTest, _ error) {
-	proof, err := reports.ReadProof(dir)
+	proof, err := bundle.ReadProof(dir)
 	if err != nil {
 		return t, err
 	}
-	h, err := reports.ReadHistory(dir)
+	h, err := bundle.ReadHistory(dir)
 	if err != nil {
 		return t, err
 	}

@@ -11,7 +11,7 @@ import (
 	"sync"
 	"syscall"
 
-	"github.com/unibus/unibus/reports"
+	"github.com/unibus/unibus/reports/bundle"
 	"github.com/unibus/unibus/reports/outdir"
 	"github.com/unibus/unibus/sut/base/await"
 	"github.com/unibus/unibus/sut/base/proc"
@@ -141,7 +141,7 @@ func refuseForeign(dir string) error {
 		return fmt.Errorf("read the earlier bundle: %w", err)
 	}
 	for _, e := range found {
-		if e.Name() == reports.HistoryFile || e.Name() == reports.EvidenceFile {
+		if e.Name() == bundle.HistoryFile || e.Name() == bundle.EvidenceFile {
 			return nil
 		}
 	}

@@ -14,6 +14,7 @@ import (
 	"github.com/dustin/go-humanize/english"
 
 	"github.com/unibus/unibus/reports"
+	"github.com/unibus/unibus/reports/bundle"
 	"github.com/unibus/unibus/reports/outdir"
 	"github.com/unibus/unibus/reports/text"
 	"github.com/unibus/unibus/scenarios"
@@ -47,7 +48,7 @@ func (s *session) report(ctx context.Context, runErr error, took time.Duration) 
 		_ = reports.PrintTable(s.out, proofs, detail)
 		page := outdir.IndexHTML
 		if len(proofs) == 1 {
-			page = filepath.Join(proofs[0].Evidence.Scenario, reports.ReportFile)
+			page = filepath.Join(proofs[0].Evidence.Scenario, bundle.ReportFile)
 		}
 		_, _ = fmt.Fprintln(s.out)
 		for _, p := range s.stalledProofs() {
@@ -68,7 +69,7 @@ func (s *session) report(ctx context.Context, runErr error, took time.Duration) 
 }
 
 func (s *session) reportOf(scenario string) string {
-	return filepath.Join(s.opts.Out, scenario, reports.ReportFile)
+	return filepath.Join(s.opts.Out, scenario, bundle.ReportFile)
 }
 
 // missing lists the capabilities that the backend lacks, for the index.
@@ -139,7 +140,7 @@ func (s *session) commandWithoutMake(names string) string {
 
 func (s *session) readProofs() (proofs []reports.Proof, missing []string) {
 	for _, sc := range s.list {
-		p, err := reports.ReadProof(filepath.Join(s.cfg.OutDir, sc.Name))
+		p, err := bundle.ReadProof(filepath.Join(s.cfg.OutDir, sc.Name))
 		if err != nil {
 			missing = append(missing, fmt.Sprintf("%s (%v)", sc.Name, err))
 			continue
@@ -152,7 +153,7 @@ func (s *session) readProofs() (proofs []reports.Proof, missing []string) {
 // stalledProofs returns the first runs of the scenarios that were repeated.
 func (s *session) stalledProofs() (proofs []reports.Proof) {
 	for _, sc := range s.list {
-		if p, err := reports.ReadProof(filepath.Join(s.cfg.OutDir, sc.Name+outdir.StalledSuffix)); err == nil {
+		if p, err := bundle.ReadProof(filepath.Join(s.cfg.OutDir, sc.Name+outdir.StalledSuffix)); err == nil {
 			proofs = append(proofs, p)
 		}
 	}

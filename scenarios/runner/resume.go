@@ -14,6 +14,7 @@ import (
 	"strings"
 
 	"github.com/unibus/unibus/reports"
+	"github.com/unibus/unibus/reports/bundle"
 	"github.com/unibus/unibus/reports/outdir"
 	"github.com/unibus/unibus/scenarios/engine"
 	"github.com/unibus/unibus/scenarios/internal/run/backend"
@@ -195,7 +196,7 @@ func (s *session) reopen() error {
 // scenarios.
 func (s *session) pendingScenarios() []engine.Scenario {
 	return slices.DeleteFunc(slices.Clone(s.list), func(sc engine.Scenario) bool {
-		return reports.IsBundle(filepath.Join(s.cfg.OutDir, sc.Name))
+		return bundle.Is(filepath.Join(s.cfg.OutDir, sc.Name))
 	})
 }
 

@@ -12,6 +12,7 @@ import (
 	"testing"
 
 	"github.com/unibus/unibus/reports"
+	"github.com/unibus/unibus/reports/bundle"
 	"github.com/unibus/unibus/scenarios"
 	"github.com/unibus/unibus/scenarios/engine"
 	"github.com/unibus/unibus/scenarios/internal/catalogue/label"
@@ -143,9 +144,9 @@ func TestFoundingAndThenLongestFirst(t *testing.T) {
 func TestOutKeepsWhatIsNotOurs(t *testing.T) {
 	s := sessionOf(t, "node-kill,cold-start,partition")
 	out := s.cfg.OutDir
-	write(t, "", out, "node-kill", reports.EvidenceFile)
-	other := write(t, "", out, "quorum-loss", reports.EvidenceFile)
-	write(t, "", out, "cold-start", reports.HistoryFile) // its run died
+	write(t, "", out, "node-kill", bundle.EvidenceFile)
+	other := write(t, "", out, "quorum-loss", bundle.EvidenceFile)
+	write(t, "", out, "cold-start", bundle.HistoryFile) // its run died
 	mine := write(t, "mine", out, "notes.txt")
 	if err := os.Mkdir(filepath.Join(out, "partition"), 0o755); err != nil {
 		t.Fatal(err)
@@ -155,7 +156,7 @@ func TestOutKeepsWhatIsNotOurs(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, name := range []string{"node-kill", "cold-start", "partition"} {
-		if reports.IsBundle(filepath.Join(out, name)) {
+		if bundle.Is(filepath.Join(out, name)) {
 			t.Errorf("%s is still there", name)
 		}
 	}

@@ -8,6 +8,7 @@ import (
 	"slices"
 
 	"github.com/unibus/unibus/reports"
+	"github.com/unibus/unibus/reports/bundle"
 	"github.com/unibus/unibus/reports/check"
 	"github.com/unibus/unibus/reports/text"
 	"github.com/unibus/unibus/scenarios/internal/plan"
@@ -112,7 +113,7 @@ func (s *shrinker) runScript(ctx context.Context, what string, p plan.Plan) (res
 		return plan.IsWantClaim(c.Claim.ID) && c.Result.Verdict != check.Pass
 	})
 	if slices.ContainsFunc(result.failedClaims, plan.IsWantClaim) {
-		h, err := reports.ReadHistory(filepath.Join(out, proof.Evidence.Scenario))
+		h, err := bundle.ReadHistory(filepath.Join(out, proof.Evidence.Scenario))
 		if err != nil {
 			return result, fmt.Errorf("read the history to find the failed 'want': %w", err)
 		}

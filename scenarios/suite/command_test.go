@@ -16,7 +16,7 @@ import (
 	"github.com/onsi/ginkgo/v2/reporters"
 	"github.com/onsi/ginkgo/v2/types"
 
-	"github.com/unibus/unibus/reports"
+	"github.com/unibus/unibus/reports/bundle"
 	"github.com/unibus/unibus/scenarios/engine"
 	"github.com/unibus/unibus/scenarios/internal/catalogue/label"
 	"github.com/unibus/unibus/scenarios/suite"
@@ -53,7 +53,7 @@ func writeJUnit(report Report, cfg *suite.Config) error {
 		}
 		report.SpecReports = append(report.SpecReports, spec)
 	}
-	return reporters.GenerateJUnitReport(report, filepath.Join(cfg.OutDir, reports.JUnitFile))
+	return reporters.GenerateJUnitReport(report, filepath.Join(cfg.OutDir, bundle.JUnitFile))
 }
 
 // errGone ends scenarios whose command was killed, and can no longer interrupt them.

@@ -7,6 +7,7 @@ import (
 	"path/filepath"
 
 	"github.com/unibus/unibus/reports"
+	"github.com/unibus/unibus/reports/bundle"
 	"github.com/unibus/unibus/reports/outdir"
 	"github.com/unibus/unibus/scenarios/engine"
 )
@@ -16,7 +17,7 @@ import (
 // if no rerun was needed.
 func Repeat(ctx context.Context, s engine.Scenario, set engine.Settings) (*reports.Proof, error) {
 	dir := filepath.Join(set.OutDir, s.Name)
-	first, err := reports.ReadProof(dir)
+	first, err := bundle.ReadProof(dir)
 	if err != nil || !first.Stalled() || first.Evidence.Repeats != "" || ctx.Err() != nil {
 		return nil, nil //nolint:nilerr // the report names a missing proof, and an interrupt
 	}

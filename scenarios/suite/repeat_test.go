@@ -8,6 +8,7 @@ import (
 	. "github.com/onsi/gomega"
 
 	"github.com/unibus/unibus/reports"
+	"github.com/unibus/unibus/reports/bundle"
 	"github.com/unibus/unibus/reports/check"
 	"github.com/unibus/unibus/reports/history"
 	"github.com/unibus/unibus/reports/outdir"
@@ -60,10 +61,10 @@ func TestOnlyAStalledRunIsRepeatedAndOnlyOnce(t *testing.T) {
 				repeat, err := suite.Repeat(t.Context(), s, set)
 				g.Expect(err).NotTo(HaveOccurred())
 				g.Expect(repeat.Replaces(first)).To(BeTrue())
-				g.Expect(reports.ReadProof(dir + outdir.StalledSuffix)).To(HaveField("EvidenceDigest", first.EvidenceDigest))
+				g.Expect(bundle.ReadProof(dir + outdir.StalledSuffix)).To(HaveField("EvidenceDigest", first.EvidenceDigest))
 			}
 			g.Expect(suite.Repeat(t.Context(), s, set)).To(BeNil())
-			g.Expect(reports.ReadProof(dir)).To(HaveField("Status", c.want))
+			g.Expect(bundle.ReadProof(dir)).To(HaveField("Status", c.want))
 		})
 	}
 }

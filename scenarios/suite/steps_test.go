@@ -12,6 +12,7 @@ import (
 
 	"github.com/unibus/unibus/faults"
 	"github.com/unibus/unibus/reports"
+	"github.com/unibus/unibus/reports/bundle"
 	"github.com/unibus/unibus/reports/history"
 	"github.com/unibus/unibus/scenarios/engine"
 	"github.com/unibus/unibus/scenarios/internal/base/verb"
@@ -21,7 +22,7 @@ import (
 // may contain the wildcard *. Only what was done to the nodes counts, not client steps or waits for a condition.
 func HaveSteps(steps ...string) types.GomegaMatcher {
 	return objecting(func(p *reports.Proof) []string {
-		h, err := reports.ReadHistory(filepath.Join(harness.Config.OutDir, p.Evidence.Scenario))
+		h, err := bundle.ReadHistory(filepath.Join(harness.Config.OutDir, p.Evidence.Scenario))
 		if err != nil {
 			return []string{err.Error()}
 		}

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/unibus/unibus/reports"
+	"github.com/unibus/unibus/reports/bundle"
 	"github.com/unibus/unibus/scenarios/internal/run/backend"
 	"github.com/unibus/unibus/scenarios/regress"
 	"github.com/unibus/unibus/scenarios/runner"
@@ -150,7 +151,7 @@ func (m *mutantRun) run(ctx context.Context, job regress.SeededBug, row *mutantR
 		return reports.Proof{}, fmt.Errorf("remove the earlier bundle: %w", err)
 	}
 	failure := run() // it fails if a claim fails, and the proof tells which
-	p, err := reports.ReadProof(row.Bundle)
+	p, err := bundle.ReadProof(row.Bundle)
 	if err != nil || ctx.Err() != nil {
 		return p, errors.Join(ctx.Err(), err, failure)
 	}

@@ -10,6 +10,7 @@ import (
 	"slices"
 
 	"github.com/unibus/unibus/reports"
+	"github.com/unibus/unibus/reports/bundle"
 	"github.com/unibus/unibus/reports/history"
 )
 
@@ -24,7 +25,7 @@ func Seal(t T, h *history.History, ev reports.Evidence) string {
 // SealIn is [Seal] in a given folder. Without a history, the recording is empty.
 func SealIn(t T, dir string, h *history.History, ev reports.Evidence) {
 	t.Helper()
-	b, err := reports.Create(dir)
+	b, err := bundle.Create(dir)
 	must(t, err)
 	must(t, b.SaveSnapshot("statusz-n1", map[string]any{"node": "n1", "ready": true}))
 	must(t, os.WriteFile(filepath.Join(b.LogDir(), "n1.log"), []byte("started\nready\n"), 0o644))
@@ -33,8 +34,8 @@ func SealIn(t T, dir string, h *history.History, ev reports.Evidence) {
 		must(t, b.Abort())
 		encoded, err := EncodeHistory(h)
 		must(t, err)
-		must(t, os.WriteFile(filepath.Join(dir, reports.HistoryFile), Pack(encoded), 0o644))
-		b = reports.Recorded(dir)
+		must(t, os.WriteFile(filepath.Join(dir, bundle.HistoryFile), Pack(encoded), 0o644))
+		b = bundle.Recorded(dir)
 	}
 	_, err = b.Seal(ev)
 	must(t, err)
@@ -43,7 +44,7 @@ func SealIn(t T, dir string, h *history.History, ev reports.Evidence) {
 // Finish judges a sealed bundle.
 func Finish(t T, dir string) reports.Proof {
 	t.Helper()
-	s, err := reports.Open(dir)
+	s, err := bundle.Open(dir)
 	must(t, err)
 	p, err := s.Finish()
 	must(t, err)
@@ -73,12 +74,12 @@ func AppendTo(t T, path, text string) {
 
 // EditProof changes a bundle's proof.json and makes the manifest match.
 func EditProof(dir string, edit func(p *reports.Proof)) error {
-	p, err := reports.ReadProof(dir)
+	p, err := bundle.ReadProof(dir)
 	if err != nil {
 		return err
 	}
 	edit(&p)
-	if err := reports.WriteJSON(filepath.Join(dir, reports.ProofFile), p); err != nil {
+	if err := reports.WriteJSON(filepath.Join(dir, bundle.ProofFile), p); err != nil {
 		return err
 	}
 	return Rehash(dir)
@@ -88,7 +89,7 @@ func EditProof(dir string, edit func(p *reports.Proof)) error {
 func Rehash(dir string) error {
 	sums := map[string][sha256.Size]byte{}
 	err := fs.WalkDir(os.DirFS(dir), ".", func(name string, d fs.DirEntry, err error) error {
-		if err != nil || d.IsDir() || name == reports.ManifestFile {
+		if err != nil || d.IsDir() || name == bundle.ManifestFile {
 			return err
 		}
 		content, err := os.ReadFile(filepath.Join(dir, name))
@@ -102,7 +103,7 @@ func Rehash(dir string) error {
 	for _, name := range slices.Sorted(maps.Keys(sums)) {
 		manifest = fmt.Appendf(manifest, "%x  %s\n", sums[name], name)
 	}
-	return os.WriteFile(filepath.Join(dir, reports.ManifestFile), manifest, 0o644)
+	return os.WriteFile(filepath.Join(dir, bundle.ManifestFile), manifest, 0o644)
 }
 
 // Files returns every file of a bundle.

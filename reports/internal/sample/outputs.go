@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/unibus/unibus/reports"
+	"github.com/unibus/unibus/reports/bundle"
 	"github.com/unibus/unibus/reports/history"
 	"github.com/unibus/unibus/reports/outdir"
 	"github.com/unibus/unibus/reports/verify"
@@ -24,12 +25,12 @@ func Outputs(t T, h *history.History, ev reports.Evidence) (reports.Proof, map[s
 	must(t, outdir.WriteIndex(out, reports.RunInfo{ID: ev.Plan.Run}))
 	matrix, err := reports.Matrix{Columns: []reports.MatrixColumn{{Build: "b", Proofs: []reports.Proof{p}}}}.HTML()
 	must(t, err)
-	junit := Read(t, filepath.Join(dir, reports.JUnitFile))
+	junit := Read(t, filepath.Join(dir, bundle.JUnitFile))
 	must(t, xml.Unmarshal(junit, new(struct{})))
 	all := map[string]string{"why": p.Why,
 		"headline": strings.Join(strings.Fields(reports.Headline([]reports.Proof{p})), " ")}
 	for name, b := range map[string][]byte{"matrix": matrix, "junit": junit,
-		"report":  Read(t, filepath.Join(dir, reports.ReportFile)),
+		"report":  Read(t, filepath.Join(dir, bundle.ReportFile)),
 		"index":   Read(t, filepath.Join(out, outdir.IndexHTML)),
 		"summary": []byte(strings.ReplaceAll(string(Read(t, filepath.Join(out, outdir.IndexMarkdown))), `\`, "")),
 	} {

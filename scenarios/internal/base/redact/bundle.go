@@ -10,6 +10,7 @@ import (
 	"github.com/klauspost/compress/zstd"
 
 	"github.com/unibus/unibus/reports"
+	"github.com/unibus/unibus/reports/bundle"
 	"github.com/unibus/unibus/reports/history"
 )
 
@@ -44,7 +45,7 @@ func Bundle(dir string, ev reports.Evidence, h *history.History, secrets []Secre
 		content, err := os.ReadFile(path)
 		switch {
 		case err != nil:
-		case entry.Name() == reports.HistoryFile:
+		case entry.Name() == bundle.HistoryFile:
 			redactedHistory, content, err = index.hideInHistory(content)
 		case filepath.Ext(path) == ".json":
 			content = index.hideInJSON(content)

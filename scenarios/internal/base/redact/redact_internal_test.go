@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/unibus/unibus/reports"
+	"github.com/unibus/unibus/reports/bundle"
 	"github.com/unibus/unibus/reports/check"
 	"github.com/unibus/unibus/reports/history"
 )
@@ -38,7 +39,7 @@ func TestBundleLosesItsSecretsAndKeepsItsVerdicts(t *testing.T) {
 		}
 	}
 	for value, harmless := range map[string]bool{token: true, string(history.AppVerified): false} {
-		b, err := reports.Create(t.TempDir())
+		b, err := bundle.Create(t.TempDir())
 		must(err)
 		log := filepath.Join(b.LogDir(), "api.log")
 		must(os.WriteFile(log, []byte(value), 0o600))
@@ -49,7 +50,7 @@ func TestBundleLosesItsSecretsAndKeepsItsVerdicts(t *testing.T) {
 		ev, err := Bundle(b.Dir(), reports.Evidence{NotExamined: []string{value}, Claims: []reports.Claim{claim}},
 			&history.History{Traffic: []*history.Traffic{&x}}, []Secret{{"T", value}})
 		must(err)
-		sealed, err := reports.Recorded(b.Dir()).Seal(ev)
+		sealed, err := bundle.Recorded(b.Dir()).Seal(ev)
 		must(err)
 		logged, err := os.ReadFile(log)
 		must(err)

@@ -24,6 +24,7 @@ import (
 	"time"
 
 	"github.com/unibus/unibus/reports"
+	"github.com/unibus/unibus/reports/bundle"
 	"github.com/unibus/unibus/reports/outdir"
 	"github.com/unibus/unibus/scenarios/engine"
 	"github.com/unibus/unibus/scenarios/internal/run/admit"
@@ -80,10 +81,10 @@ func Simulator(ctx context.Context, cfg suite.Config, log io.Writer) (r *simulat
 // proof. If an inconclusive attempt was set aside, Run reruns the scenario with the machine to itself.
 func (x Executor) Run(ctx context.Context, s engine.Scenario, progress func(engine.Progress)) (reports.Proof, error) {
 	dir := filepath.Join(x.Config.OutDir, s.Name)
-	if reports.IsBundle(dir) {
+	if bundle.Is(dir) {
 		return x.existingProof(dir)
 	}
-	if stalledAttempt, err := reports.ReadProof(dir + outdir.StalledSuffix); err == nil && !x.OldRelease {
+	if stalledAttempt, err := bundle.ReadProof(dir + outdir.StalledSuffix); err == nil && !x.OldRelease {
 		x.rerunOfDigest = stalledAttempt.EvidenceDigest
 		s.Load = engine.Exclusive
 	}
@@ -117,7 +118,7 @@ func (x Executor) Run(ctx context.Context, s engine.Scenario, progress func(engi
 
 // existingProof reads the proof in dir, which must belong to this run.
 func (x Executor) existingProof(dir string) (reports.Proof, error) {
-	p, err := reports.ReadProof(dir)
+	p, err := bundle.ReadProof(dir)
 	if err == nil && p.Evidence.Plan.Run != x.Config.Plan.Run {
 		return reports.Proof{}, fmt.Errorf("%s holds the bundle of another run: move it away", dir)
 	}
@@ -164,7 +165,7 @@ func (x Executor) record(s engine.Scenario, run func() (reports.Proof, error)) (
 // machine stalled. Otherwise it returns a nil proof. A rerun is never rerun.
 func (x Executor) RerunIfStalled(ctx context.Context, s engine.Scenario,
 	progress func(engine.Progress)) (*reports.Proof, error) {
-	first, err := reports.ReadProof(filepath.Join(x.Config.OutDir, s.Name))
+	first, err := bundle.ReadProof(filepath.Join(x.Config.OutDir, s.Name))
 	isRerun := first.Evidence.Repeats != ""
 	if err != nil || !first.Stalled() || isRerun || ctx.Err() != nil {
 		return nil, nil //nolint:nilerr // the report names a missing proof, and an interrupt

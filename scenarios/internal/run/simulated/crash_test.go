@@ -13,6 +13,7 @@ import (
 	"testing"
 
 	"github.com/unibus/unibus/reports"
+	"github.com/unibus/unibus/reports/bundle"
 	"github.com/unibus/unibus/scenarios/engine"
 	"github.com/unibus/unibus/scenarios/internal/catalogue/groups"
 	"github.com/unibus/unibus/scenarios/internal/catalogue/restart"
@@ -112,7 +113,7 @@ func (cs crashes) prove(t *testing.T, s engine.Scenario, experiment json.RawMess
 	proof, err := cs.runner.Run(t.Context(), s, job, t.ArtifactDir(), nil)
 	must(t, err)
 	dir := filepath.Join(t.ArtifactDir(), s.Name)
-	h, err := reports.ReadHistory(dir)
+	h, err := bundle.ReadHistory(dir)
 	must(t, err)
 	for _, e := range h.Events {
 		if n, ok := e.Data[figure].(float64); ok {

@@ -11,6 +11,7 @@ import (
 	"testing"
 
 	"github.com/unibus/unibus/reports"
+	"github.com/unibus/unibus/reports/bundle"
 	"github.com/unibus/unibus/reports/check"
 	"github.com/unibus/unibus/reports/history"
 )
@@ -183,7 +184,7 @@ func TestEveryOptionIsJudged(t *testing.T) {
 		t.Run("", func(t *testing.T) {
 			t.Parallel()
 			proof, bundleDir := sim.play(t, fileOf(some), *drawnSeed)
-			h, err := reports.ReadHistory(bundleDir)
+			h, err := bundle.ReadHistory(bundleDir)
 			must(t, err)
 			var held []check.Spec
 			for _, r := range proof.Claims {

@@ -17,6 +17,7 @@ import (
 	"time"
 
 	"github.com/unibus/unibus/reports"
+	"github.com/unibus/unibus/reports/bundle"
 	"github.com/unibus/unibus/scenarios/engine"
 	"github.com/unibus/unibus/sut/cluster"
 	"github.com/unibus/unibus/sut/cluster/program"
@@ -295,7 +296,7 @@ func Judge(harness *simulation.Machine, job Job, dir string, began time.Time) (r
 			return reports.Proof{}, fmt.Errorf("copy the bundle: %w", err)
 		}
 	}
-	sealed, err := reports.Recorded(dir).Seal(ev)
+	sealed, err := bundle.Recorded(dir).Seal(ev)
 	if err != nil {
 		return reports.Proof{}, err
 	}

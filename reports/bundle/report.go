@@ -1,4 +1,4 @@
-package reports
+package bundle
 
 import (
 	"crypto/sha256"
@@ -9,22 +9,24 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+
+	"github.com/unibus/unibus/reports"
 )
 
 // Report renders report.html for a proof of this bundle.
-func (s *Sealed) Report(p Proof) ([]byte, error) {
-	logs := Logs{Bundle: s.dir}
+func (s *Sealed) Report(p reports.Proof) ([]byte, error) {
+	logs := reports.Logs{Bundle: s.dir}
 	for _, name := range slices.Sorted(maps.Keys(s.manifest)) {
 		if strings.HasPrefix(name, logDir+"/") {
 			logs.Files = append(logs.Files, name)
 		}
 	}
-	return ReportHTML(p, s.History, logs)
+	return reports.ReportHTML(p, s.History, logs)
 }
 
 // ReplaceReport renders report.html again, and returns its path. If the new report would invalidate the bundle's
 // signature, it is written beside the bundle instead, as DIR.report.html.
-func (s *Sealed) ReplaceReport(p Proof) (string, error) {
+func (s *Sealed) ReplaceReport(p reports.Proof) (string, error) {
 	html, err := s.Report(p)
 	if err != nil {
 		return "", err
@@ -38,7 +40,7 @@ func (s *Sealed) ReplaceReport(p Proof) (string, error) {
 		return "", err
 	}
 	beside := dir + "." + ReportFile
-	return beside, WriteFile(beside, html)
+	return beside, reports.WriteFile(beside, html)
 }
 
 // replaceReport writes the report, and a manifest of it and the rest.
@@ -46,9 +48,9 @@ func replaceReport(dir string, rest Manifest, html []byte) (err error) {
 	at := filepath.Join(dir, ReportFile)
 	// WriteFile would replace a link, but the manifest can only hold plain files.
 	if st, err := os.Lstat(at); err == nil && !st.Mode().IsRegular() {
-		return fmt.Errorf("%w: %s is not a plain file", ErrTampered, ReportFile)
+		return fmt.Errorf("%w: %s is not a plain file", reports.ErrTampered, ReportFile)
 	}
-	if err := WriteFile(at, html); err != nil {
+	if err := reports.WriteFile(at, html); err != nil {
 		return err
 	}
 	if rest[ReportFile], err = hashFile(dir, ReportFile); err != nil {

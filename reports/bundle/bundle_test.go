@@ -1,4 +1,4 @@
-package reports_test
+package bundle_test
 
 import (
 	"bytes"
@@ -12,6 +12,7 @@ import (
 	"testing"
 
 	"github.com/unibus/unibus/reports"
+	"github.com/unibus/unibus/reports/bundle"
 	"github.com/unibus/unibus/reports/check"
 	"github.com/unibus/unibus/reports/history"
 	"github.com/unibus/unibus/reports/internal/sample"
@@ -20,13 +21,13 @@ import (
 
 func TestCreateRefusesWhatIsThere(t *testing.T) {
 	dir := sample.SmallBundle(t)
-	if _, err := reports.Create(dir); !errors.Is(err, reports.ErrNotEmpty) {
+	if _, err := bundle.Create(dir); !errors.Is(err, bundle.ErrNotEmpty) {
 		t.Errorf("got %v, want ErrNotEmpty", err)
 	}
 }
 
 func TestSnapshotNames(t *testing.T) {
-	b, err := reports.Create(t.TempDir())
+	b, err := bundle.Create(t.TempDir())
 	must(t, err)
 	for _, name := range []string{"", "../x", "a/b", ".hidden", "a\nb", strings.Repeat("x", 200)} {
 		if b.SaveSnapshot(name, 1) == nil {
@@ -38,7 +39,7 @@ func TestSnapshotNames(t *testing.T) {
 }
 
 func TestRecorderThroughBundle(t *testing.T) {
-	b, err := reports.Create(t.TempDir() + "/x")
+	b, err := bundle.Create(t.TempDir() + "/x")
 	must(t, err)
 	op := &history.Op{Client: "c", Kind: history.Publish, Target: "ORDERS", Value: "m1"}
 	b.Recorder().Invoke(op)
@@ -91,7 +92,7 @@ func TestNotRunHasNoHistory(t *testing.T) {
 	ev := sample.Evidence("partition", sample.Intact())
 	ev.NotRun = "the process backend has no network of its own"
 	dir := sample.Seal(t, nil, ev)
-	if _, err := os.Stat(filepath.Join(dir, reports.HistoryFile)); !errors.Is(err, fs.ErrNotExist) {
+	if _, err := os.Stat(filepath.Join(dir, bundle.HistoryFile)); !errors.Is(err, fs.ErrNotExist) {
 		t.Errorf("history of a scenario that did not run: %v", err)
 	}
 	p := sample.Finish(t, dir)
@@ -119,32 +120,32 @@ func TestManifestForm(t *testing.T) {
 		"no line end": sum + "  a",
 		"blank line":  sum + "  a\n\n",
 	} {
-		if err := reports.ParseManifest([]byte(text)); !errors.Is(err, reports.ErrTampered) {
+		if err := bundle.ParseManifest([]byte(text)); !errors.Is(err, reports.ErrTampered) {
 			t.Errorf("%s: got %v, want ErrTampered", name, err)
 		}
 	}
-	if err := reports.ParseManifest([]byte(sum + "  a\n" + sum + "  logs/b\n")); err != nil {
+	if err := bundle.ParseManifest([]byte(sum + "  a\n" + sum + "  logs/b\n")); err != nil {
 		t.Error(err)
 	}
 }
 
 func TestUnpackedSizeIsBounded(t *testing.T) {
 	dir := sample.SmallBundle(t)
-	if err := reports.ReadHistoryLimit(dir, 1000); !errors.Is(err, reports.ErrTooLarge) {
+	if err := bundle.ReadHistoryLimit(dir, 1000); !errors.Is(err, reports.ErrTooLarge) {
 		t.Errorf("got %v, want ErrTooLarge", err)
 	}
 	// Eight megabytes without a line end pack into some hundred bytes.
-	must(t, os.WriteFile(filepath.Join(dir, reports.HistoryFile), sample.Pack(bytes.Repeat([]byte("x"), 8<<20)),
+	must(t, os.WriteFile(filepath.Join(dir, bundle.HistoryFile), sample.Pack(bytes.Repeat([]byte("x"), 8<<20)),
 		0o644))
-	if err := reports.ReadHistoryLimit(dir, 1<<30); !strings.Contains(fmt.Sprint(err), "line 1 is longer") {
+	if err := bundle.ReadHistoryLimit(dir, 1<<30); !strings.Contains(fmt.Sprint(err), "line 1 is longer") {
 		t.Errorf("got %v, want a bound on lines", err)
 	}
 }
 
 func TestEvidenceIsSealed(t *testing.T) {
 	dir := sample.Seal(t, sample.SmallHistory(), sample.Evidence("node-kill", sample.Intact()))
-	sample.AppendTo(t, filepath.Join(dir, reports.EvidenceFile), "\n")
-	if _, err := reports.Open(dir); !errors.Is(err, reports.ErrTampered) {
+	sample.AppendTo(t, filepath.Join(dir, bundle.EvidenceFile), "\n")
+	if _, err := bundle.Open(dir); !errors.Is(err, reports.ErrTampered) {
 		t.Errorf("got %v, want ErrTampered", err)
 	}
 }
@@ -154,7 +155,7 @@ func FuzzEvidence(f *testing.F) {
 	f.Add([]byte(`{"format":"unibus-evidence/1","claims":[{"expect":"pass"}]}`))
 	f.Add([]byte(`null`))
 	f.Fuzz(func(t *testing.T, b []byte) {
-		ev, err := reports.DecodeEvidence(b)
+		ev, err := bundle.DecodeEvidence(b)
 		if err != nil {
 			return
 		}
@@ -170,5 +171,5 @@ func FuzzEvidence(f *testing.F) {
 
 func FuzzManifest(f *testing.F) {
 	f.Add([]byte(strings.Repeat("ab", 32) + "  a\n"))
-	f.Fuzz(func(_ *testing.T, b []byte) { _ = reports.ParseManifest(b) })
+	f.Fuzz(func(_ *testing.T, b []byte) { _ = bundle.ParseManifest(b) })
 }

@@ -1,4 +1,4 @@
-package reports
+package bundle
 
 import (
 	"encoding/json"
@@ -6,12 +6,13 @@ import (
 	"fmt"
 	"path/filepath"
 
+	"github.com/unibus/unibus/reports"
 	"github.com/unibus/unibus/reports/history"
 )
 
 // Sealed is a bundle whose evidence is complete.
 type Sealed struct {
-	Evidence Evidence
+	Evidence reports.Evidence
 	History  *history.History // empty where the scenario did not run, or its record is damaged
 
 	dir      string
@@ -39,7 +40,7 @@ func OpenWith(dir string, m Manifest) (*Sealed, error) {
 // Dir is the bundle's folder.
 func (s *Sealed) Dir() string { return s.dir }
 
-// EvidenceDigest is the value of [Proof.EvidenceDigest] for this bundle.
+// EvidenceDigest is the value of [reports.Proof.EvidenceDigest] for this bundle.
 func (s *Sealed) EvidenceDigest() string { return s.manifest.EvidenceDigest() }
 
 func (s *Sealed) read() error {
@@ -48,7 +49,7 @@ func (s *Sealed) read() error {
 		return err
 	}
 	if s.manifest[EvidenceFile] != sum {
-		return fmt.Errorf("%w: %s has changed since it was sealed", ErrTampered, EvidenceFile)
+		return fmt.Errorf("%w: %s has changed since it was sealed", reports.ErrTampered, EvidenceFile)
 	}
 	s.Evidence = ev
 	want, recorded := s.manifest[HistoryFile]
@@ -65,7 +66,7 @@ func (s *Sealed) read() error {
 		return err
 	}
 	if sum != want {
-		return fmt.Errorf("%w: %s has changed since it was sealed", ErrTampered, HistoryFile)
+		return fmt.Errorf("%w: %s has changed since it was sealed", reports.ErrTampered, HistoryFile)
 	}
 	s.History = h
 	return nil
@@ -74,7 +75,7 @@ func (s *Sealed) read() error {
 // Finish judges the evidence and writes proof.json, report.html, junit.xml and the final manifest.
 // The digests of the evidence stay as they were sealed, so Verify detects a file that changed
 // meanwhile.
-func (s *Sealed) Finish() (Proof, error) {
+func (s *Sealed) Finish() (reports.Proof, error) {
 	p, err := s.Judge()
 	if err == nil {
 		err = s.write(p)
@@ -85,16 +86,16 @@ func (s *Sealed) Finish() (Proof, error) {
 	return p, nil
 }
 
-func (s *Sealed) write(p Proof) error {
-	proof, err1 := EncodeJSON(proofFileOf(p))
+func (s *Sealed) write(p reports.Proof) error {
+	proof, err1 := reports.EncodeJSON(proofFileOf(p))
 	html, err2 := s.Report(p)
-	junit, err3 := JUnitXML(p)
+	junit, err3 := reports.JUnitXML(p)
 	if err := errors.Join(err1, err2, err3); err != nil {
 		return err
 	}
 	m := s.manifest.evidence()
 	for name, content := range map[string][]byte{ProofFile: proof, ReportFile: html, JUnitFile: junit} {
-		if err := WriteFile(filepath.Join(s.dir, name), content); err != nil {
+		if err := reports.WriteFile(filepath.Join(s.dir, name), content); err != nil {
 			return fmt.Errorf("write %s: %w", name, err)
 		}
 		var err error
@@ -108,10 +109,10 @@ func (s *Sealed) write(p Proof) error {
 
 // Judge runs the checkers and their self-tests. The result follows from the evidence alone: the
 // same bundle gives the same proof, byte for byte.
-func (s *Sealed) Judge() (Proof, error) {
-	p, err := JudgeRun(s.Evidence, s.History)
+func (s *Sealed) Judge() (reports.Proof, error) {
+	p, err := reports.JudgeRun(s.Evidence, s.History)
 	if err != nil {
-		return Proof{}, fmt.Errorf("judge bundle: %w", err)
+		return reports.Proof{}, fmt.Errorf("judge bundle: %w", err)
 	}
 	p.EvidenceDigest = s.EvidenceDigest()
 	// What a reader decodes later must equal what is compared and drawn now.
@@ -120,13 +121,13 @@ func (s *Sealed) Judge() (Proof, error) {
 		p, err = decodeProof(b)
 	}
 	if err != nil {
-		return Proof{}, fmt.Errorf("judge bundle: %w", err)
+		return reports.Proof{}, fmt.Errorf("judge bundle: %w", err)
 	}
 	return p, nil
 }
 
 // JudgeBy is Judge with other claims than those in the evidence.
-func (s *Sealed) JudgeBy(claims []Claim) (Proof, error) {
+func (s *Sealed) JudgeBy(claims []reports.Claim) (reports.Proof, error) {
 	other := *s
 	other.Evidence.Claims = claims
 	return other.Judge()

@@ -1,4 +1,4 @@
-package reports
+package bundle
 
 import (
 	"bufio"
@@ -14,6 +14,8 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+
+	"github.com/unibus/unibus/reports"
 )
 
 // Bounds for bundles that may come from anyone.
@@ -42,13 +44,13 @@ func (m Manifest) text() []byte {
 }
 
 func (m Manifest) write(dir string) error {
-	return WriteFile(filepath.Join(dir, ManifestFile), m.text())
+	return reports.WriteFile(filepath.Join(dir, ManifestFile), m.text())
 }
 
 // evidence is the manifest as it was sealed, before judgement.
 func (m Manifest) evidence() Manifest { return m.Without(judgementFiles...) }
 
-// EvidenceDigest is the digest of the manifest as it was sealed. See [Proof.EvidenceDigest].
+// EvidenceDigest is the digest of the manifest as it was sealed. See [reports.Proof.EvidenceDigest].
 func (m Manifest) EvidenceDigest() string { return m.evidence().Digest() }
 
 // Without returns a copy of the manifest that lacks the given paths.
@@ -71,7 +73,7 @@ func (m Manifest) Digest() string {
 func ManifestDigest(dir string) (string, error) {
 	sum, err := hashFile(dir, ManifestFile)
 	if err != nil {
-		return "", fmt.Errorf("%w: hash the manifest: %w", ErrIncomplete, err)
+		return "", fmt.Errorf("%w: hash the manifest: %w", reports.ErrIncomplete, err)
 	}
 	return "sha256:" + sum, nil
 }
@@ -81,8 +83,8 @@ var ErrUnsigned = errors.New("the bundle is not signed")
 
 // ReadAttestation reads a bundle's signature file. Package attest checks it.
 func ReadAttestation(dir string) ([]byte, error) {
-	b, err := ReadSmall(dir, AttestationFile)
-	if errors.Is(err, ErrIncomplete) {
+	b, err := reports.ReadSmall(dir, AttestationFile)
+	if errors.Is(err, reports.ErrIncomplete) {
 		return nil, fmt.Errorf("%w: %s is missing", ErrUnsigned, AttestationFile)
 	}
 	return b, err
@@ -90,7 +92,7 @@ func ReadAttestation(dir string) ([]byte, error) {
 
 // WriteAttestation stores a bundle's signature, and replaces an earlier one.
 func WriteAttestation(dir string, file []byte) error {
-	if err := WriteFile(filepath.Join(dir, AttestationFile), file); err != nil {
+	if err := reports.WriteFile(filepath.Join(dir, AttestationFile), file); err != nil {
 		return fmt.Errorf("write %s: %w", AttestationFile, err)
 	}
 	return nil
@@ -98,7 +100,7 @@ func WriteAttestation(dir string, file []byte) error {
 
 // ReadManifest reads the manifest of the bundle in dir, without comparing it with the files.
 func ReadManifest(dir string) (Manifest, error) {
-	b, err := ReadSmall(dir, ManifestFile)
+	b, err := reports.ReadSmall(dir, ManifestFile)
 	if err != nil {
 		return nil, err
 	}
@@ -114,24 +116,24 @@ func parseManifest(b []byte) (Manifest, error) {
 		sum, p, ok := strings.Cut(sc.Text(), "  ")
 		raw, err := hex.DecodeString(sum)
 		if !ok || err != nil || len(raw) != sha256.Size || strings.ToLower(sum) != sum {
-			return nil, fmt.Errorf("%w: %s: line %d is no digest with a path", ErrTampered, ManifestFile, n)
+			return nil, fmt.Errorf("%w: %s: line %d is no digest with a path", reports.ErrTampered, ManifestFile, n)
 		}
 		if err := plainPath(p); err != nil {
-			return nil, fmt.Errorf("%w: %s: line %d: %w", ErrTampered, ManifestFile, n, err)
+			return nil, fmt.Errorf("%w: %s: line %d: %w", reports.ErrTampered, ManifestFile, n, err)
 		}
 		if _, twice := m[p]; twice {
-			return nil, fmt.Errorf("%w: %s names %s twice", ErrTampered, ManifestFile, p)
+			return nil, fmt.Errorf("%w: %s names %s twice", reports.ErrTampered, ManifestFile, p)
 		}
 		m[p] = sum
 		if len(m) > maxFiles {
-			return nil, fmt.Errorf("%w: %s names more than %d files", ErrTampered, ManifestFile, maxFiles)
+			return nil, fmt.Errorf("%w: %s names more than %d files", reports.ErrTampered, ManifestFile, maxFiles)
 		}
 	}
 	if err := sc.Err(); err != nil {
-		return nil, fmt.Errorf("%w: %s: %w", ErrTampered, ManifestFile, err)
+		return nil, fmt.Errorf("%w: %s: %w", reports.ErrTampered, ManifestFile, err)
 	}
 	if !bytes.Equal(m.text(), b) {
-		return nil, fmt.Errorf("%w: %s is not in its canonical form", ErrTampered, ManifestFile)
+		return nil, fmt.Errorf("%w: %s is not in its canonical form", reports.ErrTampered, ManifestFile)
 	}
 	return m, nil
 }
@@ -165,10 +167,10 @@ func listTree(dir string) (files []string, size int64, err error) {
 		case d.IsDir() || (rel == ManifestFile || rel == AttestationFile) && d.Type().IsRegular():
 			return nil
 		case !d.Type().IsRegular():
-			return fmt.Errorf("%w: %s is not a plain file (%s)", ErrTampered, rel, d.Type())
+			return fmt.Errorf("%w: %s is not a plain file (%s)", reports.ErrTampered, rel, d.Type())
 		}
 		if files = append(files, rel); len(files) > maxFiles {
-			return fmt.Errorf("%w: more than %d files", ErrTampered, maxFiles)
+			return fmt.Errorf("%w: more than %d files", reports.ErrTampered, maxFiles)
 		}
 		st, err := d.Info()
 		if err == nil {
@@ -198,7 +200,7 @@ func hashTree(dir string) (Manifest, error) {
 }
 
 func hashFile(dir, name string) (sum string, err error) {
-	f, err := OpenIn(dir, name)
+	f, err := reports.OpenIn(dir, name)
 	if err != nil {
 		return "", err
 	}
@@ -215,7 +217,7 @@ func (m Manifest) CheckFinished() error {
 	var errs []error
 	for _, p := range append([]string{EvidenceFile}, judgementFiles...) {
 		if _, ok := m[p]; !ok {
-			errs = append(errs, fmt.Errorf("%w: the manifest has no %s", ErrIncomplete, p))
+			errs = append(errs, fmt.Errorf("%w: the manifest has no %s", reports.ErrIncomplete, p))
 		}
 	}
 	return errors.Join(errs...)
@@ -229,27 +231,27 @@ func (m Manifest) CheckFiles(dir string, except ...string) error {
 		return err
 	}
 	if size > maxBytes {
-		return fmt.Errorf("%w: its files have %d bytes, at most %d are read", ErrTooLarge, size, int64(maxBytes))
+		return fmt.Errorf("%w: its files have %d bytes, at most %d are read", reports.ErrTooLarge, size, int64(maxBytes))
 	}
 	var errs []error
 	exists := map[string]bool{}
 	for _, p := range files {
 		exists[p] = true
 		if _, ok := m[p]; !ok && !slices.Contains(except, p) {
-			errs = append(errs, fmt.Errorf("%w: %s is not in the manifest", ErrTampered, p))
+			errs = append(errs, fmt.Errorf("%w: %s is not in the manifest", reports.ErrTampered, p))
 		}
 	}
 	for _, p := range slices.Sorted(maps.Keys(m)) {
 		if !exists[p] {
-			errs = append(errs, fmt.Errorf("%w: %s is missing", ErrIncomplete, p))
+			errs = append(errs, fmt.Errorf("%w: %s is missing", reports.ErrIncomplete, p))
 			continue
 		}
 		sum, err := hashFile(dir, p)
 		switch {
 		case err != nil:
-			errs = append(errs, fmt.Errorf("%w: %s: %w", ErrTampered, p, err))
+			errs = append(errs, fmt.Errorf("%w: %s: %w", reports.ErrTampered, p, err))
 		case sum != m[p]:
-			errs = append(errs, fmt.Errorf("%w: %s has another digest than in the manifest", ErrTampered, p))
+			errs = append(errs, fmt.Errorf("%w: %s has another digest than in the manifest", reports.ErrTampered, p))
 		}
 	}
 	return errors.Join(errs...)

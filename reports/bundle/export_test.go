@@ -1,4 +1,6 @@
-package reports
+package bundle
+
+import "github.com/unibus/unibus/reports"
 
 // ReadHistoryLimit reads a record with another bound on its unpacked size.
 func ReadHistoryLimit(dir string, limit int64) error {
@@ -7,8 +9,8 @@ func ReadHistoryLimit(dir string, limit int64) error {
 }
 
 // DecodeEvidence decodes evidence.json.
-func DecodeEvidence(b []byte) (ev Evidence, err error) {
-	err = decodeFile(EvidenceFile, EvidenceFormat, b, &ev)
+func DecodeEvidence(b []byte) (ev reports.Evidence, err error) {
+	err = decodeFile(EvidenceFile, reports.EvidenceFormat, b, &ev)
 	return ev, err
 }
 

@@ -1,4 +1,4 @@
-package reports
+package bundle
 
 import (
 	"crypto/sha256"
@@ -11,6 +11,7 @@ import (
 
 	"github.com/klauspost/compress/zstd"
 
+	"github.com/unibus/unibus/reports"
 	"github.com/unibus/unibus/reports/history"
 )
 
@@ -27,48 +28,48 @@ func decodeFile(name, format string, b []byte, into any) error {
 		Format string `json:"format"`
 	}
 	if err := json.Unmarshal(b, &head); err != nil {
-		return fmt.Errorf("%w: %s: %w", ErrTampered, name, err)
+		return fmt.Errorf("%w: %s: %w", reports.ErrTampered, name, err)
 	}
 	if !canReadFormat(head.Format, format) {
 		return fmt.Errorf("%w: %s is %q, this version reads %q; run the scenario again, or use the version that "+
 			"wrote it",
-			ErrFormat, name, head.Format, format)
+			reports.ErrFormat, name, head.Format, format)
 	}
 	if err := history.DecodeJSON(b, into); err != nil {
-		return fmt.Errorf("%w: %s: %w", ErrTampered, name, err)
+		return fmt.Errorf("%w: %s: %w", reports.ErrTampered, name, err)
 	}
 	return nil
 }
 
 // readEvidence decodes evidence.json and returns its digest too.
-func readEvidence(dir string) (ev Evidence, digest string, err error) {
-	b, err := ReadSmall(dir, EvidenceFile)
+func readEvidence(dir string) (ev reports.Evidence, digest string, err error) {
+	b, err := reports.ReadSmall(dir, EvidenceFile)
 	if err != nil {
 		return ev, "", err
 	}
 	s := sha256.Sum256(b)
 	var f evidenceFile
-	err = decodeFile(EvidenceFile, EvidenceFormat, b, &f)
+	err = decodeFile(EvidenceFile, reports.EvidenceFormat, b, &f)
 	return f.current(), hex.EncodeToString(s[:]), err
 }
 
 // ReadProof decodes proof.json and believes it. Use package verify for a bundle that you did not write.
-func ReadProof(dir string) (Proof, error) {
+func ReadProof(dir string) (reports.Proof, error) {
 	f, err := readProofFile(dir)
 	return f.current(), err
 }
 
 // ReadEvidence decodes evidence.json without comparing its digest.
-func ReadEvidence(dir string) (Evidence, error) {
+func ReadEvidence(dir string) (reports.Evidence, error) {
 	ev, _, err := readEvidence(dir)
 	return ev, err
 }
 
 func readProofFile(dir string) (proofFile, error) {
 	var f proofFile
-	b, err := ReadSmall(dir, ProofFile)
+	b, err := reports.ReadSmall(dir, ProofFile)
 	if err == nil {
-		err = decodeFile(ProofFile, ProofFormat, b, &f)
+		err = decodeFile(ProofFile, reports.ProofFormat, b, &f)
 	}
 	if err != nil {
 		return proofFile{}, err
@@ -76,10 +77,10 @@ func readProofFile(dir string) (proofFile, error) {
 	return f, nil
 }
 
-func decodeProof(b []byte) (Proof, error) {
-	var p Proof
-	if err := decodeFile(ProofFile, ProofFormat, b, &p); err != nil {
-		return Proof{}, err
+func decodeProof(b []byte) (reports.Proof, error) {
+	var p reports.Proof
+	if err := decodeFile(ProofFile, reports.ProofFormat, b, &p); err != nil {
+		return reports.Proof{}, err
 	}
 	return p, nil
 }
@@ -92,9 +93,9 @@ func ReadHistory(dir string) (*history.History, error) {
 
 // readHistory decodes the record and returns the digest of the file as it was read.
 func readHistory(dir string, limit int64) (h *history.History, digest string, err error) {
-	f, err := OpenIn(dir, HistoryFile)
+	f, err := reports.OpenIn(dir, HistoryFile)
 	if errors.Is(err, fs.ErrNotExist) {
-		return nil, "", fmt.Errorf("%w: %s is missing", ErrIncomplete, HistoryFile)
+		return nil, "", fmt.Errorf("%w: %s is missing", reports.ErrIncomplete, HistoryFile)
 	}
 	if err != nil {
 		return nil, "", fmt.Errorf("read history: %w", err)
@@ -104,12 +105,12 @@ func readHistory(dir string, limit int64) (h *history.History, digest string, er
 	in := io.TeeReader(f, sum)
 	zr, err := zstd.NewReader(in, zstd.WithDecoderConcurrency(1), zstd.WithDecoderMaxWindow(maxZstdWindow))
 	if err != nil {
-		return nil, "", fmt.Errorf("%w: unpack history: %w", ErrTampered, err)
+		return nil, "", fmt.Errorf("%w: unpack history: %w", reports.ErrTampered, err)
 	}
 	defer zr.Close()
 	h, err = history.Read(&boundedReader{r: zr, left: limit})
 	if err != nil {
-		return nil, "", fmt.Errorf("%w: %w", ErrTampered, err)
+		return nil, "", fmt.Errorf("%w: %w", reports.ErrTampered, err)
 	}
 	if _, err := io.Copy(io.Discard, in); err != nil {
 		return nil, "", fmt.Errorf("read history: %w", err)
@@ -127,7 +128,7 @@ type boundedReader struct {
 func (b *boundedReader) Read(p []byte) (int, error) {
 	n, err := b.r.Read(p)
 	if b.left -= int64(n); b.left < 0 {
-		return 0, fmt.Errorf("%w: its record unpacks to more than is accepted", ErrTooLarge)
+		return 0, fmt.Errorf("%w: its record unpacks to more than is accepted", reports.ErrTooLarge)
 	}
 	return n, err
 }

@@ -1,4 +1,13 @@
-package reports
+// Package bundle stores one run of one scenario in a folder, the bundle. It holds everything that is needed to check
+// the run again, on another machine and without a cluster. A bundle is written in three stages:
+//
+//	[Create]          the history, snapshots and logs, while the scenario runs
+//	[Bundle.Seal]     events.jsonl, evidence.json and MANIFEST; the evidence cannot change unnoticed after this
+//	[Sealed.Finish]   proof.json, report.html and junit.xml
+//
+// A bundle may come from anyone, so reading one takes bounded memory and follows no links. [Open] and [ReadProof]
+// return the current types for every earlier format.
+package bundle
 
 import (
 	"errors"
@@ -9,6 +18,7 @@ import (
 
 	"github.com/klauspost/compress/zstd"
 
+	"github.com/unibus/unibus/reports"
 	"github.com/unibus/unibus/reports/history"
 )
 
@@ -109,7 +119,7 @@ func (b *Bundle) SaveSnapshot(name string, v any) error {
 	if !snapshotName.MatchString(name) {
 		return fmt.Errorf("save snapshot: %q is not a plain file name", name)
 	}
-	if err := WriteJSON(filepath.Join(b.dir, snapshotDir, name+".json"), v); err != nil {
+	if err := reports.WriteJSON(filepath.Join(b.dir, snapshotDir, name+".json"), v); err != nil {
 		return fmt.Errorf("save snapshot %s: %w", name, err)
 	}
 	return nil
@@ -118,13 +128,13 @@ func (b *Bundle) SaveSnapshot(name string, v any) error {
 // Seal ends the evidence: no file of it changes afterwards, whatever the verdict. A record that
 // cannot be written or read back is reported in the evidence's errors; the rest of the evidence is
 // kept.
-func (b *Bundle) Seal(ev Evidence) (*Sealed, error) {
+func (b *Bundle) Seal(ev reports.Evidence) (*Sealed, error) {
 	if b.sealed {
 		return nil, errors.New("seal bundle: it is already sealed")
 	}
 	b.sealed = true
 	s := &Sealed{dir: b.dir, Evidence: ev, History: &history.History{}}
-	s.Evidence.Format, s.Evidence.Rules = EvidenceFormat, RulesRevision
+	s.Evidence.Format, s.Evidence.Rules = reports.EvidenceFormat, reports.RulesRevision
 	err := b.closeRecord()
 	if err == nil {
 		err = s.readBack()
@@ -132,7 +142,7 @@ func (b *Bundle) Seal(ev Evidence) (*Sealed, error) {
 	if err != nil {
 		s.Evidence.Errors = append(s.Evidence.Errors, "The record is damaged: "+err.Error())
 	}
-	if err := WriteJSON(filepath.Join(b.dir, EvidenceFile), evidenceFileOf(s.Evidence)); err != nil {
+	if err := reports.WriteJSON(filepath.Join(b.dir, EvidenceFile), evidenceFileOf(s.Evidence)); err != nil {
 		return nil, fmt.Errorf("seal bundle: %w", err)
 	}
 	if s.manifest, err = hashTree(b.dir); err == nil {
@@ -168,7 +178,7 @@ func (s *Sealed) readBack() error {
 		return os.Remove(filepath.Join(s.dir, HistoryFile))
 	}
 	s.History = h
-	return WriteFile(filepath.Join(s.dir, EventsFile), EventLines(h))
+	return reports.WriteFile(filepath.Join(s.dir, EventsFile), reports.EventLines(h))
 }
 
 // Abort closes the record of a bundle that will not be sealed. The folder stays.

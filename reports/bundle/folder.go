@@ -1,4 +1,4 @@
-package reports
+package bundle
 
 import (
 	"fmt"
@@ -6,10 +6,12 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+
+	"github.com/unibus/unibus/reports"
 )
 
-// IsBundle reports whether dir looks like a bundle, finished or not.
-func IsBundle(dir string) bool {
+// Is reports whether dir looks like a bundle, finished or not.
+func Is(dir string) bool {
 	for _, f := range []string{ManifestFile, ProofFile, EvidenceFile, HistoryFile} {
 		if _, err := os.Lstat(filepath.Join(dir, f)); err == nil {
 			return true
@@ -18,15 +20,15 @@ func IsBundle(dir string) bool {
 	return false
 }
 
-// Bundles lists the folders directly below out that are bundles, sorted.
-func Bundles(out string) ([]string, error) {
+// List lists the folders directly below out that are bundles, sorted.
+func List(out string) ([]string, error) {
 	ds, err := os.ReadDir(out)
 	if err != nil {
 		return nil, fmt.Errorf("list bundles: %w", err)
 	}
 	var dirs []string
 	for _, d := range ds {
-		if full := filepath.Join(out, d.Name()); d.IsDir() && IsBundle(full) {
+		if full := filepath.Join(out, d.Name()); d.IsDir() && Is(full) {
 			dirs = append(dirs, full)
 		}
 	}
@@ -39,15 +41,15 @@ func HasProof(dir string) bool {
 	if m, err := ReadManifest(dir); err == nil {
 		return m[ProofFile] != "" // the manifest maps each of the bundle's files to its digest
 	}
-	return Exists(filepath.Join(dir, ProofFile))
+	return reports.Exists(filepath.Join(dir, ProofFile))
 }
 
-// RemoveBundle deletes the files in a bundle's manifest, and the standard bundle files. An unsealed bundle has no
+// Remove deletes the files in a bundle's manifest, and the standard bundle files. An unsealed bundle has no
 // Manifest, so its logs stay: they cannot be told from a user's files.
-func RemoveBundle(dir string) error {
-	defer RemoveEmpty(dir)
+func Remove(dir string) error {
+	defer reports.RemoveEmpty(dir)
 	m, _ := ReadManifest(dir)
-	return RemoveFiles(dir, slices.Concat(slices.Collect(maps.Keys(m)), judgementFiles,
+	return reports.RemoveFiles(dir, slices.Concat(slices.Collect(maps.Keys(m)), judgementFiles,
 		[]string{HistoryFile, EventsFile, EvidenceFile, AttestationFile, ManifestFile})...)
 }
 
@@ -58,4 +60,6 @@ func Size(dir string) int64 {
 }
 
 // IsSealed reports whether the bundle in dir was sealed, even if it has lost its manifest since.
-func IsSealed(dir string) bool { return Exists(filepath.Join(dir, ManifestFile)) || HasProof(dir) }
+func IsSealed(dir string) bool {
+	return reports.Exists(filepath.Join(dir, ManifestFile)) || HasProof(dir)
+}

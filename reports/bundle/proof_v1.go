@@ -1,8 +1,9 @@
-package reports
+package bundle
 
 import (
 	"cmp"
 
+	"github.com/unibus/unibus/reports"
 	"github.com/unibus/unibus/reports/check"
 	"github.com/unibus/unibus/reports/history"
 )
@@ -23,7 +24,7 @@ var earlierFormats = map[string]string{"unibus-evidence/1": "unibus-proof/1", "u
 // canReadFormat reports whether this version, which writes the format current, can read a file in the format got.
 func canReadFormat(got, current string) bool {
 	for evidence, proof := range earlierFormats {
-		if got == evidence && current == EvidenceFormat || got == proof && current == ProofFormat {
+		if got == evidence && current == reports.EvidenceFormat || got == proof && current == reports.ProofFormat {
 			return true
 		}
 	}
@@ -31,33 +32,37 @@ func canReadFormat(got, current string) bool {
 }
 
 // ProofFormatFor returns the format that proof.json has in a bundle with this evidence.
-func ProofFormatFor(ev Evidence) string { return cmp.Or(earlierFormats[ev.Format], ProofFormat) }
-
-// RecordsPlan reports whether the evidence has a format that lists the planned scenarios of its run.
-func RecordsPlan(ev Evidence) bool { return ev.Format != firstEvidenceFormat }
-
-type evidenceFile struct {
-	Evidence
-	Run     string `json:"run,omitempty"`     // now Plan.Run
-	Subject *Build `json:"subject,omitempty"` // now Build
+func ProofFormatFor(ev reports.Evidence) string {
+	return cmp.Or(earlierFormats[ev.Format], reports.ProofFormat)
 }
 
-func evidenceFileOf(ev Evidence) evidenceFile { return evidenceFile{ev, ev.Plan.Run, &ev.Build} }
+// RecordsPlan reports whether the evidence has a format that lists the planned scenarios of its run.
+func RecordsPlan(ev reports.Evidence) bool { return ev.Format != firstEvidenceFormat }
 
-func (f evidenceFile) current() Evidence {
+type evidenceFile struct {
+	reports.Evidence
+	Run     string         `json:"run,omitempty"`     // now Plan.Run
+	Subject *reports.Build `json:"subject,omitempty"` // now Build
+}
+
+func evidenceFileOf(ev reports.Evidence) evidenceFile {
+	return evidenceFile{ev, ev.Plan.Run, &ev.Build}
+}
+
+func (f evidenceFile) current() reports.Evidence {
 	if f.Format == firstEvidenceFormat && f.Subject != nil { // that format has only the old fields
-		f.Plan = Plan{Run: f.Run}
+		f.Plan = reports.Plan{Run: f.Run}
 		f.Build = *f.Subject
 	}
 	return f.Evidence
 }
 
 type proofFile struct {
-	Proof
-	Evidence evidenceFile  `json:"evidence"`
-	Claims   []ClaimResult `json:"claims"` // up to release 0.8.0, with the first release's claim IDs
-	Faults   []faultFile   `json:"faults"`
-	Controls []controlFile `json:"controls"` // now SelfTests
+	reports.Proof
+	Evidence evidenceFile          `json:"evidence"`
+	Claims   []reports.ClaimResult `json:"claims"` // up to release 0.8.0, with the first release's claim IDs
+	Faults   []faultFile           `json:"faults"`
+	Controls []controlFile         `json:"controls"` // now SelfTests
 }
 
 type faultFile struct {
@@ -65,7 +70,8 @@ type faultFile struct {
 	Bystander string `json:"bystander,omitempty"` // now Others
 }
 
-// controlFile is a [SelfTest] with the old JSON keys. The two are converted directly, so their fields must match.
+// controlFile is a [reports.SelfTest] with the old JSON keys. The two are converted directly, so their fields must
+// match.
 type controlFile struct {
 	Corruption string        `json:"name"`
 	Claim      string        `json:"claim"`
@@ -78,19 +84,19 @@ type controlFile struct {
 	Object     string        `json:"object,omitempty"`
 }
 
-func proofFileOf(p Proof) proofFile {
+func proofFileOf(p reports.Proof) proofFile {
 	return proofFile{
 		Proof: p, Evidence: evidenceFileOf(p.Evidence),
 		Claims:   p.Claims,
 		Faults:   mapSlice(p.Faults, func(f history.FaultRun) faultFile { return faultFile{f, f.Others} }),
-		Controls: mapSlice(p.SelfTests, func(t SelfTest) controlFile { return controlFile(t) }),
+		Controls: mapSlice(p.SelfTests, func(t reports.SelfTest) controlFile { return controlFile(t) }),
 	}
 }
 
-func (f proofFile) current() Proof {
+func (f proofFile) current() reports.Proof {
 	p := f.Proof
 	p.Evidence = f.Evidence.current()
-	p.Claims = mapSlice(f.Claims, func(r ClaimResult) ClaimResult {
+	p.Claims = mapSlice(f.Claims, func(r reports.ClaimResult) reports.ClaimResult {
 		// Remove the FormerID that older proofs added, because the evidence does not have it. A claim about the user's
 		// application keeps its FormerID, which is part of the claim: "app-works-2" for "app-works-billing".
 		if !r.Claim.AboutApp() {
@@ -103,7 +109,7 @@ func (f proofFile) current() Proof {
 		return x.FaultRun
 	})
 	if p.Evidence.Format == firstEvidenceFormat {
-		p.SelfTests = mapSlice(f.Controls, func(c controlFile) SelfTest { return SelfTest(c) })
+		p.SelfTests = mapSlice(f.Controls, func(c controlFile) reports.SelfTest { return reports.SelfTest(c) })
 	}
 	return p
 }
@@ -116,10 +122,10 @@ type RenamedField struct {
 }
 
 // ReadProofWithRenamedFields is [ReadProof] for verification, which must also compare the renamed fields.
-func ReadProofWithRenamedFields(dir string) (Proof, []RenamedField, error) {
+func ReadProofWithRenamedFields(dir string) (reports.Proof, []RenamedField, error) {
 	f, err := readProofFile(dir)
 	if err != nil {
-		return Proof{}, nil, err
+		return reports.Proof{}, nil, err
 	}
 	p := f.current()
 	var renamed []RenamedField
@@ -130,4 +136,16 @@ func ReadProofWithRenamedFields(dir string) (Proof, []RenamedField, error) {
 		renamed = append(renamed, RenamedField{"controls", f.Controls, proofFileOf(p).Controls})
 	}
 	return p, renamed, nil
+}
+
+// mapSlice applies convert to each element of from. It returns nil for a nil slice.
+func mapSlice[A, B any](from []A, convert func(A) B) []B {
+	if from == nil {
+		return nil
+	}
+	to := make([]B, len(from))
+	for i, x := range from {
+		to[i] = convert(x)
+	}
+	return to
 }
