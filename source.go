@@ -13,7 +13,7 @@ import "embed"
 //go:embed docker/[a-z]*.go docker/*/[a-z]*.go docker/*/*/[a-z]*.go docker/Dockerfile
 //go:embed faults/[a-z]*.go faults/*/[a-z]*.go faults/*/*/*/[a-z]*.go
 //go:embed sut/internal/serverbugs/bugs.yaml sut/internal/pins sut/membershipd/internal/seam/tested/*.sum
-//go:embed reports/[a-z]*.go reports/*/[a-z]*.go reports/*/*/[a-z]*.go reports/assets reports/gate/*.yaml
+//go:embed reports/[a-z]*.go reports/*/[a-z]*.go reports/*/*/[a-z]*.go reports/render/assets reports/gate/*.yaml
 //go:embed scenarios/[a-z]*.go scenarios/*/[a-z]*.go scenarios/*/*/[a-z]*.go scenarios/experiment/init.yaml
 //go:embed scenarios/internal/*/*/[a-z]*.go scenarios/internal/*/*/*/[a-z]*.go scenarios/regress/experiments
 //go:embed scenarios/internal/catalogue/regressions/scripts/*.json scenarios/internal/catalogue/cost/recorded.json

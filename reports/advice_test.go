@@ -3,10 +3,10 @@ package reports_test
 import (
 	"testing"
 
-	"github.com/unibus/unibus/reports"
 	"github.com/unibus/unibus/reports/check"
 	"github.com/unibus/unibus/reports/history"
 	"github.com/unibus/unibus/reports/internal/sample"
+	"github.com/unibus/unibus/reports/render"
 )
 
 func TestProofNamesTheKnownBug(t *testing.T) {
@@ -20,6 +20,6 @@ func TestProofNamesTheKnownBug(t *testing.T) {
 	ev := sample.Evidence("node-kill", sample.Positive("jobs", "Jobs stay.", check.WorkQueue{Target: "wq", MaxDeliver: 1}))
 	ev.Build.Kind, ev.Build.Version = "nats-server", "v2.12.3"
 	p, _ := sample.Outputs(t, h, ev)
-	sample.WantInOrder(t, map[string]string{"diagnosis": reports.DiagnosisText(p.Failures()[0])}, "max_deliver (1)",
+	sample.WantInOrder(t, map[string]string{"diagnosis": render.DiagnosisText(p.Failures()[0])}, "max_deliver (1)",
 		"7845", "v2.12.5")
 }

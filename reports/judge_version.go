@@ -22,7 +22,7 @@ import (
 // lists below with the import graph of package verify.
 
 //go:embed *.go check/*.go history/*.go internal/*/*.go
-//go:embed verify/*.go bundle/*.go stats/*.go text/*.go assets
+//go:embed verify/*.go bundle/*.go render/*.go stats/*.go text/*.go render/assets
 var sources embed.FS
 
 // checkerModules lists the third-party modules that affect verdicts. Their source cannot be embedded, so the digest

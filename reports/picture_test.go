@@ -10,8 +10,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/unibus/unibus/reports"
 	"github.com/unibus/unibus/reports/internal/sample"
+	"github.com/unibus/unibus/reports/render"
 	"github.com/unibus/unibus/reports/verify"
 )
 
@@ -34,7 +34,7 @@ func TestExamplePicture(t *testing.T) {
 	height, err := strconv.Atoi(picture[1])
 	must(t, err)
 	rules := regexp.MustCompile(`(?ms)^(:root|@media \(prefers).*?^}|^(svg |\.overview ).*?$`).
-		FindAllString(string(reports.Stylesheet()), -1)
+		FindAllString(string(render.Stylesheet()), -1)
 	file := fmt.Appendf(nil, `<svg xmlns="http://www.w3.org/2000/svg" width="930" height="%d" viewBox="0 0 930 %[1]d">
 <style>%s</style>
 <rect width="930" height="%[1]d" rx="6" fill="var(--card)"/>

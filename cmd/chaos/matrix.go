@@ -15,6 +15,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/unibus/unibus/reports"
+	"github.com/unibus/unibus/reports/render"
 	"github.com/unibus/unibus/scenarios"
 	"github.com/unibus/unibus/scenarios/runner"
 	"github.com/unibus/unibus/sut/cluster/program"
@@ -36,7 +37,7 @@ func matrixCmd() *cobra.Command {
 		ValidArgsFunction: completeScenarios,
 		Long: `matrix runs the selected scenarios on each system in --suts, one system at a time, and writes the
 proofs to OUT/SUT/. It prints a table with a row for each scenario and a column for each system, and
-writes the same table to OUT/` + reports.MatrixHTML + `. The exit code is that of the worst result.`,
+writes the same table to OUT/` + render.MatrixHTML + `. The exit code is that of the worst result.`,
 		Example: `  chaos matrix --suts membershipd,nats-server@v2.15.3
   chaos matrix node-kill quorum-loss --suts nats-server@v2.12.1,nats-server@v2.15.3
   chaos matrix --list --json`,
@@ -118,7 +119,7 @@ var columnFolder = strings.NewReplacer("@", "-", "/", "-")
 // runCells runs column after column. One that cannot be run ends the matrix; the page then has
 // those before it.
 func runCells(cmd *cobra.Command, f *runner.Options, suts []string) error {
-	var m reports.Matrix
+	var m render.Matrix
 	var results []error
 	text := cmd.OutOrStdout()
 	if f.JSON {
@@ -137,7 +138,7 @@ func runCells(cmd *cobra.Command, f *runner.Options, suts []string) error {
 		if exitCode(err) == exitUsage || cmd.Context().Err() != nil {
 			break
 		}
-		m.Columns = append(m.Columns, reports.MatrixColumn{Build: sut, Proofs: proofs})
+		m.Columns = append(m.Columns, render.MatrixColumn{Build: sut, Proofs: proofs})
 	}
 	if len(m.Columns) == 0 {
 		return worstOf(results)
@@ -149,7 +150,7 @@ func runCells(cmd *cobra.Command, f *runner.Options, suts []string) error {
 	if err != nil {
 		return err
 	}
-	path := filepath.Join(f.Out, reports.MatrixHTML)
+	path := filepath.Join(f.Out, render.MatrixHTML)
 	if err := os.WriteFile(path, page, 0o644); err != nil {
 		return fmt.Errorf("write the page: %w", err)
 	}
@@ -179,7 +180,7 @@ func worstOf(results []error) error {
 }
 
 // drawMatrix prints the table on the terminal.
-func drawMatrix(w io.Writer, m reports.Matrix) {
+func drawMatrix(w io.Writer, m render.Matrix) {
 	tw := tabwriter.NewWriter(w, 0, 2, 3, ' ', 0)
 	_, _ = fmt.Fprint(tw, "\nscenario")
 	for _, c := range m.Columns {
@@ -217,7 +218,7 @@ func matrixWord(p *reports.Proof) string {
 }
 
 // usedBackend is the backend of all proofs. If they differ, only the same request repeats the choice.
-func usedBackend(m reports.Matrix, requested string) string {
+func usedBackend(m render.Matrix, requested string) string {
 	var used []string
 	for _, c := range m.Columns {
 		for _, p := range c.Proofs {

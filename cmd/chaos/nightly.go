@@ -15,6 +15,7 @@ import (
 	"github.com/unibus/unibus/cmd/internal/nightly"
 	"github.com/unibus/unibus/reports"
 	"github.com/unibus/unibus/reports/gate"
+	"github.com/unibus/unibus/reports/render"
 	"github.com/unibus/unibus/scenarios/runner"
 	"github.com/unibus/unibus/sut/base/spelling"
 )
@@ -65,7 +66,7 @@ func nightlyCmd() *cobra.Command {
 		Use: "nightly", Short: "Run the nightly matrix, and compare it with the expected results", Args: cobra.NoArgs,
 		Long: `nightly runs every scenario on membershipd. It also runs the default scenarios on membershipd with its
 oldest supported nats-server, and on several nats-server releases. It then verifies all bundles,
-applies the deploy gate, and writes the results to OUT/` + reports.MatrixHTML + `.
+applies the deploy gate, and writes the results to OUT/` + render.MatrixHTML + `.
 Keep OUT/` +
 			nightly.HistoryFile + ` between runs, so that the report can show what has changed.
 
@@ -261,7 +262,7 @@ func (n *nightlyRun) columnOptions(dir string) (runs []runner.Options, err error
 // checkColumn returns an error for each proof whose result is not the one that the plan expects.
 func checkColumn(c nightly.Column, proofs []reports.Proof) (unexpected []error) {
 	for _, p := range proofs {
-		if err := c.CheckOutcome(reports.OutcomeOf(c.Build, p)); err != nil {
+		if err := c.CheckOutcome(render.OutcomeOf(c.Build, p)); err != nil {
 			unexpected = append(unexpected, err)
 		}
 	}

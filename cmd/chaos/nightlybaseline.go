@@ -13,6 +13,7 @@ import (
 	"github.com/unibus/unibus"
 	"github.com/unibus/unibus/cmd/internal/nightly"
 	"github.com/unibus/unibus/reports"
+	"github.com/unibus/unibus/reports/render"
 	"github.com/unibus/unibus/scenarios/engine"
 	"github.com/unibus/unibus/scenarios/explore"
 	"github.com/unibus/unibus/sut/cluster/program"
@@ -97,7 +98,7 @@ func (n *nightlyRun) mergeExplorations(shards []string) (version string, _ error
 // admit makes the explored version the next baseline in record, provided that the whole run passed, including the
 // deploy gate (the release policy of 'chaos gate'), and that the version can be built again from a commit or from the
 // source embedded in chaos. It returns a line that describes the decision.
-func (n *nightlyRun) admit(record *nightly.History, m reports.Matrix, explored string) (string, error) {
+func (n *nightlyRun) admit(record *nightly.History, m render.Matrix, explored string) (string, error) {
 	build, gated := n.gatedBuild(m, explored)
 	embedded, _ := program.SourceVersion(unibus.Source) // "" on error, which matches no explored version
 	stays := "the baseline stays " + record.Baseline() + ": "
@@ -126,7 +127,7 @@ func (n *nightlyRun) admit(record *nightly.History, m reports.Matrix, explored s
 
 // gatedBuild returns the build with the given version, and reports whether the deploy gate was applied to it. The
 // report m has a column for each entry of n.plan, with one proof (the verdicts and evidence) for each scenario.
-func (n *nightlyRun) gatedBuild(m reports.Matrix, version string) (_ reports.Build, gated bool) {
+func (n *nightlyRun) gatedBuild(m render.Matrix, version string) (_ reports.Build, gated bool) {
 	for i, c := range n.plan {
 		proofs := m.Columns[i].Proofs
 		if !c.Gate || gateSkipReason(c, platformOf(proofs)) != "" {

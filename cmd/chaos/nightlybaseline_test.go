@@ -8,6 +8,7 @@ import (
 
 	"github.com/unibus/unibus/cmd/internal/nightly"
 	"github.com/unibus/unibus/reports"
+	"github.com/unibus/unibus/reports/render"
 	"github.com/unibus/unibus/scenarios/explore"
 	"github.com/unibus/unibus/scenarios/runner"
 )
@@ -41,8 +42,8 @@ func TestOnlyAWholeGreenNightMovesTheBaseline(t *testing.T) {
 		explored, searchErr := n.mergeExplorations([]string{shard})
 		proof := reports.Proof{Evidence: reports.Evidence{Build: reports.Build{Version: cmp.Or(c.proved, clean),
 			Commit: cmp.Or(c.commit, "abcdef0")}}}
-		m := reports.Matrix{Night: &reports.Night{Problems: c.problems},
-			Columns: []reports.MatrixColumn{{Proofs: []reports.Proof{proof}}}}
+		m := render.Matrix{Night: &render.Night{Problems: c.problems},
+			Columns: []render.MatrixColumn{{Proofs: []reports.Proof{proof}}}}
 		if err := n.publish(m, nightly.Night{}, explored); err != nil {
 			t.Fatal(err)
 		}

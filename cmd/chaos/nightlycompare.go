@@ -7,7 +7,7 @@ import (
 	"strings"
 	"text/tabwriter"
 
-	"github.com/unibus/unibus/reports"
+	"github.com/unibus/unibus/reports/render"
 )
 
 // This file reports how much each fault disrupts clients on one build, compared with another build of the same nightly
@@ -16,9 +16,9 @@ import (
 // compareColumns compares each column with the reference build that the plan names in its "beside" field. It
 // returns a table for each comparison, and the problems that the comparisons found. results has the same columns as the
 // plan, in the same order.
-func (n *nightlyRun) compareColumns(results reports.Matrix) (tables []reports.Beside, problems []error) {
+func (n *nightlyRun) compareColumns(results render.Matrix) (tables []render.Beside, problems []error) {
 	for i, column := range n.plan {
-		reference := slices.IndexFunc(results.Columns, func(o reports.MatrixColumn) bool {
+		reference := slices.IndexFunc(results.Columns, func(o render.MatrixColumn) bool {
 			return o.Build == column.Beside
 		})
 		if reference < 0 { // the column has no reference build
@@ -34,7 +34,7 @@ func (n *nightlyRun) compareColumns(results reports.Matrix) (tables []reports.Be
 }
 
 // printComparison prints a table from compareColumns. It marks the regressions that the plan accepts.
-func printComparison(w io.Writer, table reports.Beside) {
+func printComparison(w io.Writer, table render.Beside) {
 	_, _ = fmt.Fprintf(w, "\nImpact of each fault on an application: %s / %s\n", table.Build, table.Other)
 	tw := tabwriter.NewWriter(w, 0, 2, 2, ' ', 0)
 	_, _ = fmt.Fprintln(tw, "scenario\tfault\t"+strings.Join(table.Figures, "\t"))

@@ -12,6 +12,7 @@ import (
 	"github.com/unibus/unibus"
 	"github.com/unibus/unibus/cmd/internal/nightly"
 	"github.com/unibus/unibus/reports"
+	"github.com/unibus/unibus/reports/render"
 	"github.com/unibus/unibus/scenarios/explore"
 	"github.com/unibus/unibus/scenarios/runner"
 	"github.com/unibus/unibus/sut/cluster/program"
@@ -51,7 +52,7 @@ func TestANightWithoutHistoryGetsABaseline(t *testing.T) {
 	}
 	version, errVersion := program.SourceVersion(unibus.Source)
 	proofs := []reports.Proof{{Evidence: reports.Evidence{Build: reports.Build{Version: version}}}}
-	green := reports.Matrix{Night: &reports.Night{}, Columns: []reports.MatrixColumn{{Proofs: proofs}}}
+	green := render.Matrix{Night: &render.Night{}, Columns: []render.MatrixColumn{{Proofs: proofs}}}
 	if _, err := first.admit(&record, green, version); errors.Join(errVersion, err) != nil {
 		t.Fatal(errVersion, err)
 	}

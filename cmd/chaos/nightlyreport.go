@@ -13,6 +13,7 @@ import (
 	"github.com/unibus/unibus/cmd/internal/nightly"
 	"github.com/unibus/unibus/reports"
 	"github.com/unibus/unibus/reports/bundle"
+	"github.com/unibus/unibus/reports/render"
 	"github.com/unibus/unibus/reports/text"
 	"github.com/unibus/unibus/scenarios"
 )
@@ -44,17 +45,17 @@ func (n *nightlyRun) reportShards() error {
 func (n *nightlyRun) report(shards []string, problems []error) error {
 	// All clusters are gone, so a signal can end the program at once.
 	stopOnSignal()
-	var matrix reports.Matrix
+	var matrix render.Matrix
 	var tonight nightly.Night
 	for _, c := range n.plan {
 		proofs, errs := n.mergeColumn(c, shards)
 		problems = slices.Concat(problems, checkColumn(c, proofs), errs)
 		// Fill the gaps in the matrix with "not run" placeholders.
 		proofs = append(proofs, skippedCells(c, proofs)...)
-		matrix.Columns = append(matrix.Columns, reports.MatrixColumn{Build: c.Build, Proofs: proofs})
+		matrix.Columns = append(matrix.Columns, render.MatrixColumn{Build: c.Build, Proofs: proofs})
 		for _, p := range proofs {
 			tonight.Seed = p.Evidence.Seed
-			tonight.Outcomes = append(tonight.Outcomes, reports.OutcomeOf(c.Build, p))
+			tonight.Outcomes = append(tonight.Outcomes, render.OutcomeOf(c.Build, p))
 		}
 	}
 	explored, err := n.mergeExplorations(shards)
@@ -64,7 +65,7 @@ func (n *nightlyRun) report(shards []string, problems []error) error {
 	comparisons, regressions := n.compareColumns(matrix)
 	problems = slices.Concat(problems, regressions, n.checkFailover(shards))
 	// Column.CheckOutcome returns nil if an outcome is the expected one, which may be a known failure.
-	matrix.Night = &reports.Night{Problems: []string{}, Beside: comparisons, Expected: func(o reports.Outcome) bool {
+	matrix.Night = &render.Night{Problems: []string{}, Beside: comparisons, Expected: func(o render.Outcome) bool {
 		return slices.ContainsFunc(n.plan, func(c nightly.Column) bool {
 			return c.Build == o.Build && c.CheckOutcome(o) == nil
 		})
@@ -119,9 +120,9 @@ func (n *nightlyRun) mergeColumn(c nightly.Column, shards []string) (proofs []re
 
 // publish writes the HTML report and the record of nightly runs, and prints the result. explored is the version that
 // passed the random search for failures (--explore), or "".
-func (n *nightlyRun) publish(matrix reports.Matrix, tonight nightly.Night, explored string) error {
+func (n *nightlyRun) publish(matrix render.Matrix, tonight nightly.Night, explored string) error {
 	recordFile := filepath.Join(n.opts.Out, nightly.HistoryFile)
-	pageFile := filepath.Join(n.opts.Out, reports.MatrixHTML)
+	pageFile := filepath.Join(n.opts.Out, render.MatrixHTML)
 	record, err := nightly.ReadHistory(recordFile)
 	if err != nil {
 		return err
@@ -153,7 +154,7 @@ func (n *nightlyRun) publish(matrix reports.Matrix, tonight nightly.Night, explo
 			Problems []string `json:"problems"`
 			Baseline string   `json:"baseline"` // for the next nightly run
 
-			Beside []reports.Beside `json:"beside,omitempty"` // comparisons with a reference build
+			Beside []render.Beside `json:"beside,omitempty"` // comparisons with a reference build
 		}{tonight, matrix.Night.Problems, record.Baseline(), matrix.Night.Beside})
 	}
 	w := printable(n.out)

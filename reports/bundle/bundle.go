@@ -20,6 +20,7 @@ import (
 
 	"github.com/unibus/unibus/reports"
 	"github.com/unibus/unibus/reports/history"
+	"github.com/unibus/unibus/reports/render"
 )
 
 // Files of a bundle. Snapshots are JSON below snapshots/, the nodes' logs are below logs/.
@@ -178,7 +179,7 @@ func (s *Sealed) readBack() error {
 		return os.Remove(filepath.Join(s.dir, HistoryFile))
 	}
 	s.History = h
-	return reports.WriteFile(filepath.Join(s.dir, EventsFile), reports.EventLines(h))
+	return reports.WriteFile(filepath.Join(s.dir, EventsFile), render.EventLines(h))
 }
 
 // Abort closes the record of a bundle that will not be sealed. The folder stays.

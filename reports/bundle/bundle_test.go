@@ -16,6 +16,7 @@ import (
 	"github.com/unibus/unibus/reports/check"
 	"github.com/unibus/unibus/reports/history"
 	"github.com/unibus/unibus/reports/internal/sample"
+	"github.com/unibus/unibus/reports/render"
 	"github.com/unibus/unibus/reports/verify"
 )
 
@@ -163,7 +164,7 @@ func FuzzEvidence(f *testing.F) {
 		if p.Status == reports.StatusPass {
 			t.Errorf("an empty history passes: %s", b)
 		}
-		if _, err := reports.ReportHTML(p, &history.History{}, reports.Logs{}); err != nil {
+		if _, err := render.ReportHTML(p, &history.History{}, render.Logs{}); err != nil {
 			t.Errorf("%s: %v", b, err)
 		}
 	})

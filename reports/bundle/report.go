@@ -11,17 +11,18 @@ import (
 	"strings"
 
 	"github.com/unibus/unibus/reports"
+	"github.com/unibus/unibus/reports/render"
 )
 
 // Report renders report.html for a proof of this bundle.
 func (s *Sealed) Report(p reports.Proof) ([]byte, error) {
-	logs := reports.Logs{Bundle: s.dir}
+	logs := render.Logs{Bundle: s.dir}
 	for _, name := range slices.Sorted(maps.Keys(s.manifest)) {
 		if strings.HasPrefix(name, logDir+"/") {
 			logs.Files = append(logs.Files, name)
 		}
 	}
-	return reports.ReportHTML(p, s.History, logs)
+	return render.ReportHTML(p, s.History, logs)
 }
 
 // ReplaceReport renders report.html again, and returns its path. If the new report would invalidate the bundle's

@@ -8,6 +8,7 @@ import (
 
 	"github.com/unibus/unibus/reports"
 	"github.com/unibus/unibus/reports/history"
+	"github.com/unibus/unibus/reports/render"
 )
 
 // Sealed is a bundle whose evidence is complete.
@@ -89,7 +90,7 @@ func (s *Sealed) Finish() (reports.Proof, error) {
 func (s *Sealed) write(p reports.Proof) error {
 	proof, err1 := reports.EncodeJSON(proofFileOf(p))
 	html, err2 := s.Report(p)
-	junit, err3 := reports.JUnitXML(p)
+	junit, err3 := render.JUnitXML(p)
 	if err := errors.Join(err1, err2, err3); err != nil {
 		return err
 	}

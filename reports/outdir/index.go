@@ -9,6 +9,7 @@ import (
 
 	"github.com/unibus/unibus/reports"
 	"github.com/unibus/unibus/reports/bundle"
+	"github.com/unibus/unibus/reports/render"
 )
 
 // Files of an index.
@@ -42,23 +43,23 @@ func writeIndex(out string, info reports.RunInfo) error {
 		dirs, runs = runs[0].Bundles(), runs[1:]
 	}
 	x := newIndex(out, info, dirs)
-	var earlier []reports.EarlierRun
+	var earlier []render.EarlierRun
 	for _, r := range runs {
 		if !r.isAnnouncement() {
 			earlier = append(earlier, r.link())
 		}
 	}
-	page, err := reports.IndexPage(x, earlier)
+	page, err := render.IndexPage(x, earlier)
 	if err != nil {
 		return err
 	}
 	return errors.Join(reports.WriteJSON(filepath.Join(out, IndexJSON), indexFileOf(x)),
 		reports.WriteFile(filepath.Join(out, IndexHTML), page),
-		reports.WriteFile(filepath.Join(out, IndexMarkdown), reports.IndexSummary(x)))
+		reports.WriteFile(filepath.Join(out, IndexMarkdown), render.IndexSummary(x)))
 }
 
-func (r Run) link() reports.EarlierRun {
-	return reports.EarlierRun{RunInfo: r.Info, Page: path.Join(RunsFolder, filepath.Base(r.Dir()), IndexHTML),
+func (r Run) link() render.EarlierRun {
+	return render.EarlierRun{RunInfo: r.Info, Page: path.Join(RunsFolder, filepath.Base(r.Dir()), IndexHTML),
 		Status: r.result.Status, Summary: r.result.Summary}
 }
 
@@ -84,7 +85,7 @@ func newIndex(at string, info reports.RunInfo, dirs []string) reports.Index {
 			}
 		}
 	}
-	x.Summary = reports.Summary(x.Proofs())
+	x.Summary = render.Summary(x.Proofs())
 	return x
 }
 

@@ -11,6 +11,7 @@ import (
 
 	"github.com/unibus/unibus/reports"
 	"github.com/unibus/unibus/reports/bundle"
+	"github.com/unibus/unibus/reports/render"
 	"github.com/unibus/unibus/reports/text"
 )
 
@@ -170,7 +171,7 @@ func (r Run) archive() error {
 	if slices.ContainsFunc(x.Proofs(), reports.Proof.Accuses) {
 		r.result.Status = reports.StatusFail
 	}
-	page, err := reports.ArchivedIndexPage(x)
+	page, err := render.ArchivedIndexPage(x)
 	if err != nil {
 		return err
 	}

@@ -17,6 +17,7 @@ import (
 	"github.com/unibus/unibus/reports"
 	"github.com/unibus/unibus/reports/bundle"
 	"github.com/unibus/unibus/reports/check"
+	"github.com/unibus/unibus/reports/render"
 	"github.com/unibus/unibus/reports/text"
 )
 
@@ -219,20 +220,20 @@ func sameEvents(dir string, m bundle.Manifest, s *bundle.Sealed) error {
 	if _, ok := m[bundle.EventsFile]; !ok {
 		return nil
 	}
-	return sameFile(dir, bundle.EventsFile, reports.EventLines(s.History))
+	return sameFile(dir, bundle.EventsFile, render.EventLines(s.History))
 }
 
 // compareDrawn draws the files for people again, so that no report shows what the proof does not
 // say.
 func compareDrawn(j *judgement, v *Result) error {
 	dir := j.sealed.Dir()
-	junit, err1 := reports.JUnitXML(j.proof)
+	junit, err1 := render.JUnitXML(j.proof)
 	html, err2 := j.sealed.Report(j.proof)
 	drawn, err3 := reports.ReadSmall(dir, bundle.ReportFile)
 	if err := errors.Join(err1, err2, err3); err != nil {
 		return err
 	}
-	if !bytes.Contains(drawn, []byte(reports.RendererTag())) {
+	if !bytes.Contains(drawn, []byte(render.Tag())) {
 		v.Notes = append(v.Notes, "another version of chaos drew "+bundle.ReportFile+"; it was not compared. `chaos report` "+
 			"draws it again")
 		return sameFile(dir, bundle.JUnitFile, junit)

@@ -15,6 +15,7 @@ import (
 	"github.com/unibus/unibus/reports/check"
 	"github.com/unibus/unibus/reports/history"
 	"github.com/unibus/unibus/reports/internal/sample"
+	"github.com/unibus/unibus/reports/render"
 	"github.com/unibus/unibus/reports/verify"
 )
 
@@ -232,11 +233,11 @@ func TestRerender(t *testing.T) {
 }
 
 func TestReportOfAnotherVersionIsNoted(t *testing.T) {
-	otherGo := strings.Replace(reports.RendererTag(), " go1.", " go0.", 1)
+	otherGo := strings.Replace(render.Tag(), " go1.", " go0.", 1)
 	for _, tag := range []string{"chaos other", otherGo} {
 		dir := sample.SmallBundle(t)
 		path := filepath.Join(dir, bundle.ReportFile)
-		must(t, os.WriteFile(path, bytes.ReplaceAll(sample.Read(t, path), []byte(reports.RendererTag()), []byte(tag)), 0o644))
+		must(t, os.WriteFile(path, bytes.ReplaceAll(sample.Read(t, path), []byte(render.Tag()), []byte(tag)), 0o644))
 		must(t, sample.Rehash(dir))
 		rep, err := verify.Bundle(dir)
 		if err == nil && (len(rep.Notes) != 1 || !strings.Contains(rep.Notes[0], "another version")) {

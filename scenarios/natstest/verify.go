@@ -10,6 +10,7 @@ import (
 	"github.com/unibus/unibus/reports"
 	"github.com/unibus/unibus/reports/check"
 	"github.com/unibus/unibus/reports/history"
+	"github.com/unibus/unibus/reports/render"
 	"github.com/unibus/unibus/scenarios/internal/app/tap"
 	"github.com/unibus/unibus/scenarios/workload"
 	"github.com/unibus/unibus/sut/base/await"
@@ -135,9 +136,9 @@ func (v *verdict) report(claim string, r check.Result, kind problem) {
 		failures, warnings = nil, append(failures, warnings...)
 	}
 	for _, d := range failures {
-		v.add(problem{text: reports.DiagnosisText(d), mayPass: kind.mayPass})
+		v.add(problem{text: render.DiagnosisText(d), mayPass: kind.mayPass})
 	}
 	for _, d := range warnings {
-		v.add(problem{text: "WARNING " + reports.DiagnosisText(d), warning: true})
+		v.add(problem{text: "WARNING " + render.DiagnosisText(d), warning: true})
 	}
 }

@@ -16,6 +16,7 @@ import (
 	"github.com/unibus/unibus/reports"
 	"github.com/unibus/unibus/reports/bundle"
 	"github.com/unibus/unibus/reports/outdir"
+	"github.com/unibus/unibus/reports/render"
 	"github.com/unibus/unibus/reports/text"
 	"github.com/unibus/unibus/scenarios"
 	"github.com/unibus/unibus/scenarios/engine"
@@ -40,12 +41,12 @@ func (s *session) report(ctx context.Context, runErr error, took time.Duration) 
 			return proofs, fmt.Errorf("print result: %w", err)
 		}
 	} else {
-		detail := reports.Claims
+		detail := render.Claims
 		if len(proofs) > fewProofs && !s.opts.Claims {
-			detail = reports.Brief
+			detail = render.Brief
 		}
 		_, _ = fmt.Fprintln(s.out)
-		_ = reports.PrintTable(s.out, proofs, detail)
+		_ = render.PrintTable(s.out, proofs, detail)
 		page := outdir.IndexHTML
 		if len(proofs) == 1 {
 			page = filepath.Join(proofs[0].Evidence.Scenario, bundle.ReportFile)
@@ -56,11 +57,11 @@ func (s *session) report(ctx context.Context, runErr error, took time.Duration) 
 				p.Evidence.Scenario, filepath.Join(s.opts.Out, p.Evidence.Scenario+outdir.StalledSuffix), text.OneLine(p.Why)))
 			_, _ = fmt.Fprintln(s.out)
 		}
-		_ = reports.PrintHeadline(s.out, s.withMissing(proofs))
+		_ = render.PrintHeadline(s.out, s.withMissing(proofs))
 		s.printFinalSummary(proofs)
 		printWrapped(s.out, "", fmt.Sprintf("%s in %v; report: %s", countScenarios(len(proofs)), took.Round(time.Second),
 			filepath.Join(s.opts.Out, page)))
-		_ = reports.PrintFamilies(s.out, s.withMissing(proofs))
+		_ = render.PrintFamilies(s.out, s.withMissing(proofs))
 		if resume != "" {
 			_, _ = fmt.Fprintln(s.out, "to go on:", text.Printable(resume)) // on one line, to be copied
 		}

@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/unibus/unibus/reports"
+	"github.com/unibus/unibus/reports/render"
 	"github.com/unibus/unibus/scenarios/engine"
 )
 
@@ -26,7 +27,7 @@ func TestRefusedConfigurationIsNoVerdict(t *testing.T) {
 func TestHeadlineNamesAMissingProof(t *testing.T) {
 	s := &session{list: []engine.Scenario{{Name: "a"}, {Name: "b"}}}
 	passed := reports.Proof{Status: reports.StatusPass, Evidence: reports.Evidence{Scenario: "a"}}
-	if got := reports.Headline(s.withMissing([]reports.Proof{passed})); !strings.HasPrefix(got, "INCONCLUSIVE b: ") {
+	if got := render.Headline(s.withMissing([]reports.Proof{passed})); !strings.HasPrefix(got, "INCONCLUSIVE b: ") {
 		t.Errorf("got %q", got)
 	}
 }

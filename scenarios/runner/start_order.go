@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/unibus/unibus/reports"
+	"github.com/unibus/unibus/reports/render"
 	"github.com/unibus/unibus/scenarios/engine"
 	"github.com/unibus/unibus/scenarios/internal/catalogue/label"
 )
@@ -60,7 +61,7 @@ func (s *session) display() *display {
 		}
 		return s.reportOf(scenario)
 	}
-	d.printFounding = func() { _ = reports.PrintFamilies(s.out, s.proofsSoFar()) }
+	d.printFounding = func() { _ = render.PrintFamilies(s.out, s.proofsSoFar()) }
 	return d
 }
 

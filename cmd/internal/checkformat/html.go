@@ -7,7 +7,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/unibus/unibus/reports"
+	"github.com/unibus/unibus/reports/render"
 	"github.com/unibus/unibus/reports/text"
 	"github.com/unibus/unibus/scenarios/checkup"
 )
@@ -18,7 +18,7 @@ var pageTemplate string
 // visibleLines is the number of lines of a list that are shown before the reader expands it.
 const visibleLines = 8
 
-// CSS classes from [reports.Stylesheet], which names them after the results of a test run.
+// CSS classes from [render.Stylesheet], which names them after the results of a test run.
 var (
 	statusClasses   = map[Status]string{OK: "pass", Warning: "open", Critical: "fail", Unknown: "open"}
 	severityClasses = map[checkup.Severity]string{checkup.Critical: "fail", checkup.Warning: "open", checkup.Note: "skip"}
@@ -29,7 +29,7 @@ var (
 // archive.
 func HTML(w io.Writer, r *checkup.Report, now time.Time) error {
 	page, err := template.New("").Funcs(template.FuncMap{
-		"style": reports.Stylesheet, "line": text.OneLine, "number": text.Thousands, "parts": coverageRows,
+		"style": render.Stylesheet, "line": text.OneLine, "number": text.Thousands, "parts": coverageRows,
 		"class":    func(s checkup.Severity) string { return severityClasses[s] },
 		"unfolded": func(lines []string) int { return min(len(lines), visibleLines) }, // number of visible lines
 		"command":  func(s string) string { return text.WrapCommand("", text.OneLine(s), 100) },

@@ -8,6 +8,7 @@ import (
 
 	"github.com/unibus/unibus/reports"
 	"github.com/unibus/unibus/reports/check"
+	"github.com/unibus/unibus/reports/render"
 )
 
 // This file compares how much each fault disrupts clients on a build and on its reference build.
@@ -94,8 +95,8 @@ func (c Column) checkComparison(plan []Column) error {
 // Compare compares the column's proofs, own, with the reference build's proofs, and returns a table
 // with one row for each fault. Each problem is a [reports.StatusError]: a failure for a figure that is clearly
 // worse, or an inconclusive status for a fault that lacks figures to compare.
-func (c Column) Compare(own, reference []reports.Proof) (table reports.Beside, problems []error) {
-	table = reports.Beside{Build: c.Build, Other: c.Beside}
+func (c Column) Compare(own, reference []reports.Proof) (table render.Beside, problems []error) {
+	table = render.Beside{Build: c.Build, Other: c.Beside}
 	costs := costsIn(slices.Concat(own, reference))
 	var margins []string
 	for _, metric := range costs {
@@ -152,8 +153,8 @@ func counterpart(proofs []reports.Proof, like reports.Evidence, claim string) ch
 // row compares one fault's figures and applies the column's accepted regressions. measured is false if either
 // build lacks a figure.
 func (c Column) row(costs []cost, scenario string, own reports.ClaimResult,
-	other check.Result) (_ reports.BesideRow, measured bool) {
-	row := reports.BesideRow{Scenario: scenario, Fault: own.Claim.ID}
+	other check.Result) (_ render.BesideRow, measured bool) {
+	row := render.BesideRow{Scenario: scenario, Fault: own.Claim.ID}
 	for _, metric := range costs {
 		ownValue, hasOwn := own.Result.Figure(metric.figure)
 		referenceValue, hasOther := other.Figure(metric.figure)
@@ -161,7 +162,7 @@ func (c Column) row(costs []cost, scenario string, own reports.ClaimResult,
 			return row, false
 		}
 		// Round before comparing, so that the verdict agrees with the values in the table.
-		pair := reports.BesidePair{Own: math.Round(ownValue*10) / 10, Other: math.Round(referenceValue*10) / 10}
+		pair := render.BesidePair{Own: math.Round(ownValue*10) / 10, Other: math.Round(referenceValue*10) / 10}
 		pair.Worse = pair.Own > metric.limit(pair.Other)
 		for _, accepted := range c.Trades {
 			if accepted.Fault != row.Fault || accepted.Figure != metric.figure {

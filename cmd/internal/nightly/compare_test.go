@@ -8,6 +8,7 @@ import (
 	"github.com/unibus/unibus/cmd/internal/nightly"
 	"github.com/unibus/unibus/reports"
 	"github.com/unibus/unibus/reports/check"
+	"github.com/unibus/unibus/reports/render"
 )
 
 func costing(fault string, failed, disconnects, wait float64) []reports.Proof {
@@ -45,7 +46,7 @@ func TestOnlyAClearlyWorseFigureIsRed(t *testing.T) {
 		if errors.As(errors.Join(problems...), &got); got.Status != x.want {
 			t.Errorf("%s: %s, want %s: %v", name, got.Status, x.want, problems)
 		}
-		page, err := reports.Matrix{Night: &reports.Night{Beside: []reports.Beside{table}}}.HTML()
+		page, err := render.Matrix{Night: &render.Night{Beside: []render.Beside{table}}}.HTML()
 		if err != nil {
 			t.Fatal(err)
 		}

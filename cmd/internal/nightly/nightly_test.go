@@ -10,6 +10,7 @@ import (
 
 	"github.com/unibus/unibus/cmd/internal/nightly"
 	"github.com/unibus/unibus/reports"
+	"github.com/unibus/unibus/reports/render"
 	"github.com/unibus/unibus/scenarios"
 	"github.com/unibus/unibus/sut/cluster/program"
 )
@@ -79,7 +80,7 @@ func TestOnlyTheExpectedOutcomeIsGreen(t *testing.T) {
 		{"weak", reports.StatusFail, "gap", "", "ready-* held"},
 		{"weak", reports.StatusPass, "", "", "ready-* held"},
 	} {
-		err := c.CheckOutcome(reports.Outcome{Scenario: x.scenario, Status: x.status, Failed: strings.Fields(x.failed),
+		err := c.CheckOutcome(render.Outcome{Scenario: x.scenario, Status: x.status, Failed: strings.Fields(x.failed),
 			Unjudged: strings.Fields(x.unjudged)})
 		if !strings.Contains(fmt.Sprint(err), x.want) {
 			t.Errorf("%+v: %v", x, err)
@@ -89,13 +90,13 @@ func TestOnlyTheExpectedOutcomeIsGreen(t *testing.T) {
 
 func TestRecordKeepsTheLastNights(t *testing.T) {
 	path := filepath.Join(t.TempDir(), nightly.HistoryFile)
-	var earlier []reports.Outcome
+	var earlier []render.Outcome
 	for attempt := range uint64(40) { // two for each night
 		record, err := nightly.ReadHistory(path)
 		if err != nil {
 			t.Fatal(err)
 		}
-		earlier = record.Add(nightly.Night{Seed: attempt / 2, Outcomes: []reports.Outcome{{Figures: fmt.Sprint(attempt)}}})
+		earlier = record.Add(nightly.Night{Seed: attempt / 2, Outcomes: []render.Outcome{{Figures: fmt.Sprint(attempt)}}})
 		if err := record.Write(path); err != nil {
 			t.Fatal(err)
 		}

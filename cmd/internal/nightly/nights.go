@@ -7,7 +7,7 @@ import (
 	"io/fs"
 	"slices"
 
-	"github.com/unibus/unibus/reports"
+	"github.com/unibus/unibus/reports/render"
 	"github.com/unibus/unibus/sut/cluster/program"
 )
 
@@ -37,8 +37,8 @@ type History struct {
 // A Night holds the outcomes of one nightly run. The seed identifies the run, so a rerun replaces the earlier
 // attempt.
 type Night struct {
-	Seed     uint64            `json:"seed"`
-	Outcomes []reports.Outcome `json:"outcomes"`
+	Seed     uint64           `json:"seed"`
+	Outcomes []render.Outcome `json:"outcomes"`
 }
 
 // ReadHistory reads the history at path. It returns an empty history if the file does not exist.
@@ -54,7 +54,7 @@ func ReadHistory(path string) (n History, err error) {
 }
 
 // Add records a run, keeps the most recent keptNights other runs, and returns their outcomes.
-func (n *History) Add(tonight Night) (earlier []reports.Outcome) {
+func (n *History) Add(tonight Night) (earlier []render.Outcome) {
 	others := slices.DeleteFunc(n.Nights, func(other Night) bool { return other.Seed == tonight.Seed })
 	others = others[:min(len(others), keptNights)]
 	for _, other := range others {

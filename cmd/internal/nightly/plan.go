@@ -27,6 +27,7 @@ import (
 	"go.yaml.in/yaml/v3"
 
 	"github.com/unibus/unibus/reports"
+	"github.com/unibus/unibus/reports/render"
 	"github.com/unibus/unibus/scenarios"
 	"github.com/unibus/unibus/sut/cluster/program"
 )
@@ -127,7 +128,7 @@ func (c Column) Scenarios() (names []string, err error) {
 
 // CheckOutcome returns nil if a scenario's outcome is what the plan expects, and a [reports.StatusError] otherwise.
 // A known failure allows only the claims that the plan lists: any other claim must still hold.
-func (c Column) CheckOutcome(o reports.Outcome) error {
+func (c Column) CheckOutcome(o render.Outcome) error {
 	unexpectedFailures := withoutMatches(o.Failed, slices.Concat(c.Fails[o.Scenario], c.MayFail[o.Scenario]))
 	unjudged := withoutMatches(o.Unjudged, c.Unjudged[o.Scenario])
 	missingFailures := slices.DeleteFunc(slices.Clone(c.Fails[o.Scenario]), func(pattern string) bool {

@@ -11,6 +11,7 @@ import (
 	"github.com/unibus/unibus/reports/bundle"
 	"github.com/unibus/unibus/reports/history"
 	"github.com/unibus/unibus/reports/outdir"
+	"github.com/unibus/unibus/reports/render"
 	"github.com/unibus/unibus/reports/verify"
 )
 
@@ -23,12 +24,12 @@ func Outputs(t T, h *history.History, ev reports.Evidence) (reports.Proof, map[s
 	_, err := verify.Bundle(dir)
 	must(t, err)
 	must(t, outdir.WriteIndex(out, reports.RunInfo{ID: ev.Plan.Run}))
-	matrix, err := reports.Matrix{Columns: []reports.MatrixColumn{{Build: "b", Proofs: []reports.Proof{p}}}}.HTML()
+	matrix, err := render.Matrix{Columns: []render.MatrixColumn{{Build: "b", Proofs: []reports.Proof{p}}}}.HTML()
 	must(t, err)
 	junit := Read(t, filepath.Join(dir, bundle.JUnitFile))
 	must(t, xml.Unmarshal(junit, new(struct{})))
 	all := map[string]string{"why": p.Why,
-		"headline": strings.Join(strings.Fields(reports.Headline([]reports.Proof{p})), " ")}
+		"headline": strings.Join(strings.Fields(render.Headline([]reports.Proof{p})), " ")}
 	for name, b := range map[string][]byte{"matrix": matrix, "junit": junit,
 		"report":  Read(t, filepath.Join(dir, bundle.ReportFile)),
 		"index":   Read(t, filepath.Join(out, outdir.IndexHTML)),
@@ -70,7 +71,7 @@ func WantNowhere(t T, all map[string]string, pattern string) {
 // Drawn returns the HTML report of a proof that is in no bundle.
 func Drawn(t T, p reports.Proof, h *history.History) string {
 	t.Helper()
-	b, err := reports.ReportHTML(p, h, reports.Logs{})
+	b, err := render.ReportHTML(p, h, render.Logs{})
 	must(t, err)
 	return string(b)
 }

@@ -39,7 +39,7 @@ func TestVersionFollowsTheSources(t *testing.T) {
 	}
 	before := version()
 	for _, name := range []string{"README.md", "sut/deploy/cluster/nodes.env", "cmd/membershipd/main_test.go",
-		"cmd/chaos/main.go", "reports/html.go"} {
+		"cmd/chaos/main.go", "reports/render/html.go"} {
 		change(name)
 		if got := version(); got != before {
 			t.Errorf("a change of %s changes the version from %s to %s", name, before, got)

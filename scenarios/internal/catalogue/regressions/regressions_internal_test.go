@@ -13,6 +13,7 @@ import (
 
 	"github.com/unibus/unibus/reports"
 	"github.com/unibus/unibus/reports/check"
+	"github.com/unibus/unibus/reports/render"
 	"github.com/unibus/unibus/scenarios/engine"
 	"github.com/unibus/unibus/scenarios/internal/enginetest"
 	"github.com/unibus/unibus/scenarios/internal/plan/script"
@@ -153,7 +154,7 @@ func TestOnlyATestThatPassesOnTheBinarysSourceCounts(t *testing.T) {
 			t.Errorf("the claim %s is not %s: %s", claim, want, result.Why)
 		}
 	}
-	table := reports.Table([]reports.Proof{result.Proof}, reports.Brief)
+	table := render.Table([]reports.Proof{result.Proof}, render.Brief)
 	if strings.Count(table, "TestBad") < 2 || strings.Contains(table, "out of bounds") {
 		t.Errorf("the table does not name the test for its entry and its package:\n%s", table)
 	}

@@ -1,4 +1,4 @@
-package reports_test
+package render_test
 
 import (
 	"os"
@@ -6,6 +6,7 @@ import (
 
 	"github.com/unibus/unibus/reports"
 	"github.com/unibus/unibus/reports/internal/sample"
+	"github.com/unibus/unibus/reports/render"
 	"github.com/unibus/unibus/reports/verify"
 )
 
@@ -21,7 +22,7 @@ func TestDrawSample(t *testing.T) {
 	if p.Status != reports.StatusPass && os.Getenv("SAMPLE_REPORT") == "" {
 		t.Errorf("status %s: %s", p.Status, p.Why)
 	}
-	t.Log("\n" + reports.Table([]reports.Proof{p}, reports.Claims))
+	t.Log("\n" + render.Table([]reports.Proof{p}, render.Claims))
 	if rep, err := verify.Bundle(dir); err != nil {
 		t.Errorf("%v %v", err, rep.Problems)
 	}

@@ -1,4 +1,4 @@
-package reports
+package render
 
 import (
 	"bytes"
@@ -15,6 +15,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/unibus/unibus/reports"
 	"github.com/unibus/unibus/reports/check"
 	"github.com/unibus/unibus/reports/history"
 	"github.com/unibus/unibus/reports/internal/chart"
@@ -22,9 +23,9 @@ import (
 	"github.com/unibus/unibus/reports/text"
 )
 
-// RendererTag stands in every report, so that verification compares only reports that this build drew. Go
+// Tag stands in every report, so that verification compares only reports that this build drew. Go
 // releases compress the data of a page differently.
-func RendererTag() string { return "chaos " + version.Lang(runtime.Version()) + " " + CheckerDigest() }
+func Tag() string { return "chaos " + version.Lang(runtime.Version()) + " " + reports.CheckerDigest() }
 
 // page is common to both templates.
 type page struct {
@@ -51,7 +52,7 @@ func newPage(title, script string) (page, error) {
 	}
 	sum := sha256.Sum256(js)
 	return page{
-		Tag: RendererTag(), Title: title,
+		Tag: Tag(), Title: title,
 		Style:  Stylesheet(),
 		Script: template.JS(js), // #nosec: an embedded file
 		Policy: "default-src 'none'; style-src 'unsafe-inline'; script-src 'sha256-" +
@@ -64,7 +65,7 @@ func parse(name string) (*template.Template, error) {
 		"stamp": text.Stamp, "ms": millisOf, "thousands": text.Thousands, "millis": text.Duration, "figure": figureLine,
 		"name": figureName, "plural": text.Plural, "short": text.Ellipsis, "unfolded": unfolded,
 		"undated": text.Undated,
-		"number":  text.Number, "word": Status.Word, "class": statusClass,
+		"number":  text.Number, "word": reports.Status.Word, "class": statusClass,
 		"time": func(t time.Time) string { return t.UTC().Format("2006-01-02 15:04:05 UTC") },
 		"secs": runTime,
 	}).ParseFS(assets, "assets/"+name, "assets/parts.tmpl")
@@ -104,7 +105,7 @@ func execute(name string, data any) ([]byte, error) {
 
 // claimView is a claim as the report shows it.
 type claimView struct {
-	ClaimResult
+	reports.ClaimResult
 	Word, Class string
 	Params      string
 	Thresholds  []check.Threshold
@@ -114,17 +115,17 @@ type claimView struct {
 
 // diagnosisView is a failure or a warning as the report shows it.
 type diagnosisView struct {
-	Diagnosis
+	reports.Diagnosis
 	Word, Class string
 	At          int64
 	Log         []*history.Traffic // of the application, around that time
 }
 
-func viewFailure(d Diagnosis) diagnosisView {
-	return diagnosisView{Diagnosis: d, Word: StatusFail.Word(), Class: toneBad, At: d.FirstWitnessAt()}
+func viewFailure(d reports.Diagnosis) diagnosisView {
+	return diagnosisView{Diagnosis: d, Word: reports.StatusFail.Word(), Class: toneBad, At: d.FirstWitnessAt()}
 }
 
-func viewWarning(d Diagnosis) diagnosisView {
+func viewWarning(d reports.Diagnosis) diagnosisView {
 	return diagnosisView{Diagnosis: d, Word: warningWord, Class: toneOpen, At: d.FirstWitnessAt()}
 }
 
@@ -136,7 +137,7 @@ type faultView struct {
 
 type reportPage struct {
 	page
-	Proof
+	reports.Proof
 	Word, Class        string
 	Heading            string
 	Reason             string
@@ -148,8 +149,8 @@ type reportPage struct {
 	Folded             []claimView // an early end left them without a verdict
 	Promises           int         // claims that are no negative controls
 	Negative           []claimView
-	SelfTests          []SelfTest
-	Skipped            []SelfTest
+	SelfTests          []reports.SelfTest
+	Skipped            []reports.SelfTest
 	Faults             []faultView
 	Overview           overview.Overview
 	Refused            int // operations, as their workloads expect
@@ -174,7 +175,7 @@ type Logs struct {
 }
 
 // ReportHTML draws the proof as one file that needs nothing else.
-func ReportHTML(p Proof, h *history.History, logs Logs) ([]byte, error) {
+func ReportHTML(p reports.Proof, h *history.History, logs Logs) ([]byte, error) {
 	name := p.Evidence.Name()
 	base, err := newPage(string(p.Status)+": "+name, "report.js")
 	if err != nil {
@@ -233,7 +234,7 @@ func (r *reportPage) claims() {
 	for _, j := range r.GravestFirst() {
 		v := claimView{ClaimResult: j, Params: compactParams(j.Claim), Thresholds: thresholds(j)}
 		v.figures()
-		v.Word, v.Class = verdictWord(j, r.Status == StatusNotRun)
+		v.Word, v.Class = verdictWord(j, r.Status == reports.StatusNotRun)
 		if !j.Claim.NegativeControl() && !j.Claim.Information {
 			r.Promises++
 			if j.Satisfied {
@@ -272,7 +273,7 @@ func (v *claimView) figures() {
 }
 
 // compactParams is the checker with its parameters on one line.
-func compactParams(c Claim) string {
+func compactParams(c reports.Claim) string {
 	b := text.BriefJSON(c.Spec.Params)
 	if b == "null" {
 		b = "{}"
@@ -299,13 +300,13 @@ func viewFault(f history.FaultRun) faultView {
 
 func figureLine(f check.Figure) string { return strings.TrimSpace(text.Number(f.Value) + " " + f.Unit) }
 
-func statusClass(s Status) string {
+func statusClass(s reports.Status) string {
 	switch s {
-	case StatusPass:
+	case reports.StatusPass:
 		return toneGood
-	case StatusFail:
+	case reports.StatusFail:
 		return toneBad
-	case StatusNotRun:
+	case reports.StatusNotRun:
 		return toneMuted
 	}
 	return toneOpen
@@ -334,7 +335,7 @@ func (r *reportPage) draw(h *history.History) {
 }
 
 // paramsOf returns the parameters of a claim, if it has that checker. The checker itself reports bad ones.
-func paramsOf[C check.Checker](c Claim) (params C, ok bool) {
+func paramsOf[C check.Checker](c reports.Claim) (params C, ok bool) {
 	ok = c.Spec.Checker == params.Name() && json.Unmarshal(c.Spec.Params, &params) == nil
 	return params, ok
 }

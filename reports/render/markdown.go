@@ -1,16 +1,17 @@
-package reports
+package render
 
 import (
 	"fmt"
 	"slices"
 	"strings"
 
+	"github.com/unibus/unibus/reports"
 	"github.com/unibus/unibus/reports/text"
 )
 
 // IndexSummary is the index as Markdown, for places that show no HTML page, such as the summary of
 // a CI job. The verdict comes first, and claims are listed only if they do not hold.
-func IndexSummary(x Index) []byte {
+func IndexSummary(x reports.Index) []byte {
 	p := newIndexPage(x)
 	var b strings.Builder
 	title := "Chaos run"
@@ -33,7 +34,7 @@ func IndexSummary(x Index) []byte {
 		b.WriteString(markdownDiagnosis(d))
 	}
 	for _, s := range p.NotExamined {
-		_, _ = fmt.Fprintf(&b, "%s%s\n\n", NotExaminedLabel, markdownText(s))
+		_, _ = fmt.Fprintf(&b, "%s%s\n\n", reports.NotExaminedLabel, markdownText(s))
 	}
 	b.WriteString("| | Scenario | Result |\n|---|---|---|\n")
 	for _, r := range slices.Concat(p.Rows, p.Controls) {
@@ -46,7 +47,7 @@ func IndexSummary(x Index) []byte {
 
 func markdownDiagnosis(d diagnosisView) string {
 	s := fmt.Sprintf("### %s %s\n\n", d.Word, markdownText(diagnosisTitle(d.Diagnosis)))
-	for _, f := range diagnosisFields(d.Diagnosis, ShownEvidence) {
+	for _, f := range diagnosisFields(d.Diagnosis, reports.ShownEvidence) {
 		s += fmt.Sprintf("- **%s:** %s\n", f.label, markdownText(f.text))
 	}
 	return s + "\n"
@@ -54,12 +55,12 @@ func markdownDiagnosis(d diagnosisView) string {
 
 // markdownResult is the last cell of a scenario's row.
 func markdownResult(r indexRow) string {
-	if r.Status == StatusPass {
+	if r.Status == reports.StatusPass {
 		return markdownText(r.Highlights.String())
 	}
 	lines := []string{markdownText(r.Reason)}
 	for _, c := range r.Claims {
-		if !c.Satisfied && r.Status != StatusNotRun {
+		if !c.Satisfied && r.Status != reports.StatusNotRun {
 			lines = append(lines, markdownText(fmt.Sprintf("%s: %s %s", c.Word, c.Claim.Text, c.Result.Reason)))
 		}
 	}

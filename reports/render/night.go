@@ -1,4 +1,4 @@
-package reports
+package render
 
 import (
 	"fmt"
@@ -6,6 +6,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/unibus/unibus/reports"
 	"github.com/unibus/unibus/reports/text"
 )
 
@@ -24,17 +25,17 @@ type Night struct {
 
 // Outcome is the summary of one scenario on one build that is kept between nightly runs.
 type Outcome struct {
-	Build    string    `json:"build"`
-	Scenario string    `json:"scenario"`
-	Started  time.Time `json:"started"`
-	Status   Status    `json:"status"`
-	Failed   []string  `json:"failed,omitempty"`   // sorted IDs of the failed claims
-	Unjudged []string  `json:"unjudged,omitempty"` // sorted IDs of the claims without a verdict
-	Figures  string    `json:"figures,omitempty"`  // key measurements, as text
+	Build    string         `json:"build"`
+	Scenario string         `json:"scenario"`
+	Started  time.Time      `json:"started"`
+	Status   reports.Status `json:"status"`
+	Failed   []string       `json:"failed,omitempty"`   // sorted IDs of the failed claims
+	Unjudged []string       `json:"unjudged,omitempty"` // sorted IDs of the claims without a verdict
+	Figures  string         `json:"figures,omitempty"`  // key measurements, as text
 }
 
 // OutcomeOf summarizes a proof.
-func OutcomeOf(build string, p Proof) Outcome {
+func OutcomeOf(build string, p reports.Proof) Outcome {
 	o := Outcome{Build: build, Scenario: p.Evidence.Scenario, Started: p.Evidence.Started, Status: p.Status,
 		Figures: highlightsOf(p).String()}
 	for _, c := range p.Failed() {
@@ -62,10 +63,10 @@ func (n *Night) annotate(cell *matrixCell, tonight Outcome) string {
 	if n == nil {
 		return ""
 	}
-	if tonight.Status == StatusFail && n.Expected != nil && n.Expected(tonight) {
+	if tonight.Status == reports.StatusFail && n.Expected != nil && n.Expected(tonight) {
 		// Show a known failure in the style of a scenario that did not run, so that new failures stand out.
 		cell.Word += ", known"
-		cell.Class = statusClass(StatusNotRun)
+		cell.Class = statusClass(reports.StatusNotRun)
 		cell.Why = ""
 	}
 	for _, o := range n.Earlier {

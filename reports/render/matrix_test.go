@@ -1,4 +1,4 @@
-package reports_test
+package render_test
 
 import (
 	"slices"
@@ -7,6 +7,7 @@ import (
 
 	"github.com/unibus/unibus/reports"
 	"github.com/unibus/unibus/reports/check"
+	"github.com/unibus/unibus/reports/render"
 )
 
 func TestMatrix(t *testing.T) {
@@ -16,7 +17,7 @@ func TestMatrix(t *testing.T) {
 	}
 	lost := reports.ClaimResult{Claim: reports.Claim{ID: "intact", Text: "No message is lost."},
 		Result: check.Result{Verdict: check.Fail, Reason: "7 of 9 acked messages are missing."}}
-	m := reports.Matrix{Command: "chaos matrix --seed 7", Columns: []reports.MatrixColumn{
+	m := render.Matrix{Command: "chaos matrix --seed 7", Columns: []render.MatrixColumn{
 		{Build: "membershipd", Proofs: []reports.Proof{proof("node-kill", "", reports.StatusPass),
 			proof("node-kill", "plain", reports.StatusFail, lost), proof("disk-full", "", reports.StatusInconclusive)}},
 		{Build: "nats-server@v2.10.22", Proofs: []reports.Proof{proof("copies", "", reports.StatusPass),

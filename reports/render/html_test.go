@@ -1,4 +1,4 @@
-package reports_test
+package render_test
 
 import (
 	"bytes"
@@ -21,6 +21,7 @@ import (
 	"github.com/unibus/unibus/reports/internal/chart"
 	"github.com/unibus/unibus/reports/internal/sample"
 	"github.com/unibus/unibus/reports/outdir"
+	"github.com/unibus/unibus/reports/render"
 )
 
 func TestReportNeedsNothingElse(t *testing.T) {
@@ -83,11 +84,11 @@ func TestLogTimes(t *testing.T) {
 	want := time.Date(2026, 12, 17, 9, 19, 54, 685e6, time.UTC)
 	for _, line := range []string{"time=2026-12-17T09:19:54.685Z level=INFO msg=start",
 		"[7] 2026/12/17 09:19:54.685000 [INF] start"} {
-		if got, rest, ok := reports.LogTime(line); !ok || !got.Equal(want) || strings.Contains(rest, "09:19") {
+		if got, rest, ok := render.LogTime(line); !ok || !got.Equal(want) || strings.Contains(rest, "09:19") {
 			t.Errorf("%q: got %v, %q, %v", line, got, rest, ok)
 		}
 	}
-	if _, rest, ok := reports.LogTime("panic: x"); ok || rest != "panic: x" {
+	if _, rest, ok := render.LogTime("panic: x"); ok || rest != "panic: x" {
 		t.Errorf("a line without a time: %q, %v", rest, ok)
 	}
 }
@@ -248,7 +249,7 @@ func TestTable(t *testing.T) {
 	ev := sample.Evidence("partition", sample.Intact())
 	ev.NotRun = "needs the network capability\x1b[31m"
 	skipped := sample.Finish(t, sample.Seal(t, nil, ev))
-	text := reports.Table([]reports.Proof{good, skipped}, reports.Claims)
+	text := render.Table([]reports.Proof{good, skipped}, render.Claims)
 	for _, want := range []string{"(at most 20 s)", "lost writes 0 (at most 0)",
 		"node-kill", "stream-intact", "PASS", "FAIL, expected",
 		"corruptions detected", "NOT RUN", "make chaos SCENARIO=node-kill SEED=7", "acked 3255",
@@ -260,10 +261,10 @@ func TestTable(t *testing.T) {
 	if strings.Contains(text, "\x1b") {
 		t.Error("the plain table has escape sequences")
 	}
-	if !strings.Contains(reports.OnTerminal([]reports.Proof{good}, 80, true), "\x1b[32mPASS") {
+	if !strings.Contains(render.OnTerminal([]reports.Proof{good}, 80, true), "\x1b[32mPASS") {
 		t.Error("the coloured table has no colour")
 	}
-	if got := reports.Table(nil, reports.Brief); !strings.Contains(got, "No scenario was run") {
+	if got := render.Table(nil, render.Brief); !strings.Contains(got, "No scenario was run") {
 		t.Errorf("table of nothing: %s", got)
 	}
 }
@@ -276,7 +277,7 @@ func TestBriefTable(t *testing.T) {
 	bad.Evidence.Scenario, bad.Status, bad.Claims = "partition", reports.StatusFail, slices.Clone(good.Claims)
 	bad.Claims[0].Satisfied, bad.Claims[0].Result.Verdict, bad.Claims[0].Result.Code = false, check.Fail,
 		"acked-missing"
-	lines := strings.Split(strings.TrimSpace(reports.Table([]reports.Proof{good, bad}, reports.Brief)), "\n")
+	lines := strings.Split(strings.TrimSpace(render.Table([]reports.Proof{good, bad}, render.Brief)), "\n")
 	if len(lines) != 6 { // one, two, its claim, its command, nothing, summary
 		t.Fatalf("%d lines:\n%s", len(lines), strings.Join(lines, "\n"))
 	}

@@ -1,4 +1,4 @@
-package reports
+package render
 
 import (
 	"bytes"
@@ -15,6 +15,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/unibus/unibus/reports"
 	"github.com/unibus/unibus/reports/history"
 	"github.com/unibus/unibus/reports/internal/refusal"
 	"github.com/unibus/unibus/reports/text"
@@ -55,7 +56,7 @@ type pageRecord struct {
 
 // encodeMoments packs the data for a page: raw deflate in base64 without characters that HTML
 // escapes.
-func encodeMoments(p Proof, h *history.History, logs Logs) (string, error) {
+func encodeMoments(p reports.Proof, h *history.History, logs Logs) (string, error) {
 	m := moments{AllOps: len(h.Ops), Ops: []pageOp{}, Lines: []pageLine{}}
 	m.addTraffic(h, append(p.Failures(), p.Warnings()...))
 	m.addOps(h.Ops)
@@ -127,7 +128,7 @@ func (m *moments) addOps(ops []history.Op) {
 	}
 }
 
-func (m *moments) addTraffic(h *history.History, diagnoses []Diagnosis) {
+func (m *moments) addTraffic(h *history.History, diagnoses []reports.Diagnosis) {
 	kept, all := pageTraffic(h, diagnoses)
 	m.Traffic, m.AllTraffic = make([]pageRecord, len(kept)), all
 	for i, x := range kept {
@@ -170,7 +171,7 @@ func logSource(name string) string {
 }
 
 func readLog(dir, name string, limit int64) (text string, cut bool, err error) {
-	f, err := OpenIn(dir, name)
+	f, err := reports.OpenIn(dir, name)
 	if err != nil {
 		return "", false, fmt.Errorf("read %s: %w", name, err)
 	}

@@ -1,9 +1,10 @@
-package reports
+package render
 
 import (
 	"encoding/json"
 	"slices"
 
+	"github.com/unibus/unibus/reports"
 	"github.com/unibus/unibus/reports/check"
 )
 
@@ -24,7 +25,7 @@ type costLine struct {
 
 // costTables arranges the results of the cost claims into tables. It starts a new table when a workload shares no
 // metric with the current table.
-func costTables(claims []ClaimResult) (tables []costTable) {
+func costTables(claims []reports.ClaimResult) (tables []costTable) {
 	for _, c := range claims {
 		var cost check.Cost
 		// Skip the claims of other checkers.

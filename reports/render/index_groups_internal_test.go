@@ -1,20 +1,22 @@
-package reports
+package render
 
 import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/unibus/unibus/reports"
 )
 
 func TestIndexListsProblemsThenCoreScenariosThenKindsOfFault(t *testing.T) {
-	row := func(family string, status Status) indexRow {
-		return indexRow{IndexEntry: IndexEntry{Name: family, Family: family, Status: status}}
+	row := func(family string, status reports.Status) indexRow {
+		return indexRow{IndexEntry: reports.IndexEntry{Name: family, Family: family, Status: status}}
 	}
 	var got []string
 	for _, g := range groupRows([]indexRow{
-		row("restart", StatusFail), row("node-kill", StatusInconclusive), row("clock", StatusNotRun),
-		row("acl", StatusPass), row("cold-start", StatusPass), row("experiment", StatusPass),
-		row("lone-node", StatusPass), row("partition", StatusPass),
+		row("restart", reports.StatusFail), row("node-kill", reports.StatusInconclusive), row("clock", reports.StatusNotRun),
+		row("acl", reports.StatusPass), row("cold-start", reports.StatusPass), row("experiment", reports.StatusPass),
+		row("lone-node", reports.StatusPass), row("partition", reports.StatusPass),
 	}) {
 		got = append(got, g.Title+": "+strings.Join(mapSlice(g.Rows, func(r indexRow) string { return r.Name }), " "))
 	}

@@ -1,4 +1,4 @@
-package reports
+package render
 
 import (
 	"cmp"
@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/unibus/unibus/reports"
 	"github.com/unibus/unibus/reports/check"
 	"github.com/unibus/unibus/reports/text"
 )
@@ -21,7 +22,7 @@ type scopedValue struct {
 }
 
 // newScopedValue returns value with the scope given by the claim's parameters.
-func newScopedValue(claim Claim, value float64) scopedValue {
+func newScopedValue(claim reports.Claim, value float64) scopedValue {
 	var names []string
 	// paramsOf succeeds only if the claim uses that checker, so at most one of these applies.
 	if c, ok := paramsOf[check.Availability](claim); ok {

@@ -1,4 +1,4 @@
-package reports
+package render
 
 import (
 	"fmt"
@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/unibus/unibus/reports"
 	"github.com/unibus/unibus/reports/check"
 	"github.com/unibus/unibus/reports/text"
 )
@@ -41,23 +42,23 @@ const (
 )
 
 // Table is the table of proofs for files and logs: 80 columns wide, and without colours.
-func Table(proofs []Proof, d Detail) string { return plainScreen.table(proofs, d) }
+func Table(proofs []reports.Proof, d Detail) string { return plainScreen.table(proofs, d) }
 
 // PrintTable writes the table to w. A terminal gets its own width, and colours unless NO_COLOR is
 // set.
-func PrintTable(w io.Writer, proofs []Proof, d Detail) error {
+func PrintTable(w io.Writer, proofs []reports.Proof, d Detail) error {
 	if _, err := io.WriteString(w, screenOf(w).table(proofs, d)); err != nil {
 		return fmt.Errorf("print table: %w", err)
 	}
 	return nil
 }
 
-func (s screen) table(proofs []Proof, d Detail) string {
+func (s screen) table(proofs []reports.Proof, d Detail) string {
 	var b strings.Builder
 	heads := s.align("", mapSlice(proofs, scenarioRow))
 	for i, p := range proofs {
 		b.WriteString(heads[i] + strings.Join(s.align("  ", claimRows(p, d)), ""))
-		if p.Evidence.Command != "" && (d == Claims || p.Status != StatusPass) {
+		if p.Evidence.Command != "" && (d == Claims || p.Status != reports.StatusPass) {
 			b.WriteString(text.WrapCommand("  run again: ", text.OneLine(p.Evidence.Command), s.columns))
 		}
 		if d == Claims || i == len(proofs)-1 {
@@ -110,13 +111,14 @@ func (r row) filled(room int) []string {
 }
 
 // Summary is one line: how many proofs have which status.
-func Summary(proofs []Proof) string {
-	n := map[Status]int{}
+func Summary(proofs []reports.Proof) string {
+	n := map[reports.Status]int{}
 	for _, p := range proofs {
 		n[p.Status]++
 	}
 	var parts []string
-	for _, s := range []Status{StatusPass, StatusFail, StatusInconclusive, StatusNotRun} {
+	for _, s := range []reports.Status{reports.StatusPass, reports.StatusFail, reports.StatusInconclusive,
+		reports.StatusNotRun} {
 		if n[s] > 0 {
 			parts = append(parts, fmt.Sprintf("%d %s", n[s], strings.ReplaceAll(string(s), "-", " ")))
 		}
@@ -134,7 +136,7 @@ func Summary(proofs []Proof) string {
 	return text.Plural(len(proofs), "scenario") + ": " + strings.Join(parts, ", ") + "."
 }
 
-func scenarioRow(p Proof) row {
+func scenarioRow(p reports.Proof) row {
 	r := row{word: p.Status.Word(), tone: statusClass(p.Status), name: p.Evidence.Name()}
 	t := p.Tally()
 	r.extras = []string{fmt.Sprintf("%d of %d verified", t.Verified, t.Claims),
@@ -146,32 +148,32 @@ func scenarioRow(p Proof) row {
 		r.extras = slices.Insert(r.extras, 1, "repeated")
 	}
 	if hasOwnReason(p) {
-		r.extras = []string{text.Ellipsis(p.Reason(), MaxQuoted)}
+		r.extras = []string{text.Ellipsis(p.Reason(), reports.MaxQuoted)}
 	}
 	return r
 }
 
 // hasOwnReason reports whether the status has a reason that no claim shows.
-func hasOwnReason(p Proof) bool {
-	return p.Status == StatusNotRun || len(p.Evidence.Errors) > 0 || p.Stopped != "" ||
-		p.Doubtful() && p.WorstHarm() == HarmNone
+func hasOwnReason(p reports.Proof) bool {
+	return p.Status == reports.StatusNotRun || len(p.Evidence.Errors) > 0 || p.Stopped != "" ||
+		p.Doubtful() && p.WorstHarm() == reports.HarmNone
 }
 
 // claimRows begins with the application, and then with the gravest claim. The claims that an early
 // end left without a verdict share one row.
-func claimRows(p Proof, d Detail) (rows []row) {
+func claimRows(p reports.Proof, d Detail) (rows []row) {
 	if p.Evidence.NotRun != "" {
 		return nil
 	}
 	listed, folded := p.Shown()
-	slices.SortStableFunc(listed, AppFirst)
+	slices.SortStableFunc(listed, reports.AppFirst)
 	for _, r := range listed {
 		if d == Claims || !r.Satisfied || len(r.Result.Warnings) > 0 {
 			rows = append(rows, claimRow(r))
 		}
 	}
 	if len(folded) > 0 {
-		rows = append(rows, row{word: StatusInconclusive.Word(), tone: toneOpen,
+		rows = append(rows, row{word: reports.StatusInconclusive.Word(), tone: toneOpen,
 			name: "(" + text.Plural(len(folded), "claim") + ")", lines: []string{"not checked: the run stopped early"}})
 	}
 	if t := p.Tally(); t.Corrupted > 0 && d == Claims {
@@ -187,11 +189,11 @@ func claimRows(p Proof, d Detail) (rows []row) {
 
 // claimRow has each bound beside its value, then other figures. A claim without a verdict shows its
 // reason instead.
-func claimRow(c ClaimResult) row {
+func claimRow(c reports.ClaimResult) row {
 	r := row{name: c.Claim.ID}
 	r.word, r.tone = verdictWord(c, false)
 	if c.Result.Verdict == check.Inconclusive {
-		r.lines = []string{text.JoinSome(": ", c.Result.Code, text.Ellipsis(c.Result.Reason, MaxQuoted))}
+		r.lines = []string{text.JoinSome(": ", c.Result.Code, text.Ellipsis(c.Result.Reason, reports.MaxQuoted))}
 		return r
 	}
 	if n := len(c.Result.Warnings); n > 0 {
@@ -207,7 +209,7 @@ func claimRow(c ClaimResult) row {
 	if c.IsMeasured() {
 		if len(limits) == 0 && !c.Satisfied { // no figure tells what failed
 			for _, w := range c.Result.Witnesses {
-				r.lines = append(r.lines, text.Ellipsis(text.OneLine(w.Text), MaxQuoted))
+				r.lines = append(r.lines, text.Ellipsis(text.OneLine(w.Text), reports.MaxQuoted))
 			}
 		}
 		if len(limits) == 0 || c.Result.Verdict == check.Fail {
@@ -225,7 +227,7 @@ func claimRow(c ClaimResult) row {
 
 // thresholds are the bounds of a claim with a verdict, where their figures were measured. Of a
 // failed claim they are those that broke.
-func thresholds(c ClaimResult) []check.Threshold {
+func thresholds(c reports.ClaimResult) []check.Threshold {
 	if c.Result.Verdict == check.Inconclusive || c.Claim.Information {
 		return nil
 	}
@@ -244,7 +246,7 @@ func thresholds(c ClaimResult) []check.Threshold {
 }
 
 // verdictWord is the word for a claim's result in tables and reports.
-func verdictWord(r ClaimResult, notRun bool) (word, tone string) {
+func verdictWord(r reports.ClaimResult, notRun bool) (word, tone string) {
 	switch {
 	case notRun:
 		return "NOT RUN", toneMuted

@@ -1,4 +1,4 @@
-package reports_test
+package render_test
 
 import (
 	"encoding/xml"

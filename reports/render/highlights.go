@@ -1,19 +1,20 @@
-package reports
+package render
 
 import (
 	"cmp"
 	"fmt"
 	"strings"
 
+	"github.com/unibus/unibus/reports"
 	"github.com/unibus/unibus/reports/check"
 	"github.com/unibus/unibus/reports/internal/ledger"
 	"github.com/unibus/unibus/reports/text"
 )
 
 // lead is the reason of the status, for reports in which the diagnoses follow.
-func lead(p Proof) string {
-	if failed := p.Failed(); p.Status == StatusFail && len(failed) > 0 && !p.EndedEarly() {
-		return ClaimIDs(failed) + " failed."
+func lead(p reports.Proof) string {
+	if failed := p.Failed(); p.Status == reports.StatusFail && len(failed) > 0 && !p.EndedEarly() {
+		return reports.ClaimIDs(failed) + " failed."
 	}
 	return p.Reason()
 }
@@ -21,7 +22,7 @@ func lead(p Proof) string {
 const warningWord = "WARNING"
 
 // warningsOf lists the warnings of a run. Of several scenarios it names the one of each.
-func warningsOf(proofs []Proof) (all []Diagnosis) {
+func warningsOf(proofs []reports.Proof) (all []reports.Diagnosis) {
 	for _, p := range proofs {
 		for _, d := range p.Warnings() {
 			if len(proofs) > 1 {
@@ -35,12 +36,12 @@ func warningsOf(proofs []Proof) (all []Diagnosis) {
 
 // notExamined lists what the verdicts of a run do not cover, with the scenarios that did not run.
 // Of several scenarios it names those that each sentence is about.
-func notExamined(proofs []Proof) []string {
+func notExamined(proofs []reports.Proof) []string {
 	var all []string
 	where := map[string][]string{}
 	for _, p := range proofs {
 		own := p.Evidence.NotExamined
-		if p.Status == StatusNotRun {
+		if p.Status == reports.StatusNotRun {
 			own = []string{"The scenario did not run: " + p.Evidence.NotRun}
 		}
 		for _, s := range own {
@@ -80,7 +81,7 @@ type highlights struct {
 	Errors            string // of these, in words; "" for several scenarios
 }
 
-func highlightsOfAll(proofs []Proof) (all highlights) {
+func highlightsOfAll(proofs []reports.Proof) (all highlights) {
 	all.Excused = ledger.ReasonCounts{}
 	for _, p := range proofs {
 		if p.Evidence.Variant == "" { // a negative control's figures say nothing about the build
@@ -92,7 +93,7 @@ func highlightsOfAll(proofs []Proof) (all highlights) {
 }
 
 // highlightsOf reads them from the results of the claims that have a verdict.
-func highlightsOf(p Proof) highlights {
+func highlightsOf(p reports.Proof) highlights {
 	h := highlights{GapIn: p.Evidence.Name(), Doubt: p.Doubtful(), Excused: excusedIn(p)}
 	for _, f := range p.Faults {
 		switch {
@@ -146,7 +147,7 @@ func highlightsOf(p Proof) highlights {
 }
 
 // excusedIn counts the messages that the claims have excused. Two claims may judge the same writes.
-func excusedIn(p Proof) ledger.ReasonCounts {
+func excusedIn(p reports.Proof) ledger.ReasonCounts {
 	all := ledger.ReasonCounts{}
 	for _, reason := range ledger.Reasons {
 		byTarget := map[string]int{}

@@ -1,6 +1,10 @@
-package reports
+package render
 
-import "slices"
+import (
+	"slices"
+
+	"github.com/unibus/unibus/reports"
+)
 
 // Titles of the groups on the index page that are not a kind of fault.
 const (
@@ -57,8 +61,8 @@ func groupRows(rows []indexRow) []indexGroup {
 		}
 		return taken
 	}
-	notRun := take(func(r indexRow) bool { return r.Status == StatusNotRun })
-	problems := take(func(r indexRow) bool { return r.Status != StatusPass })
+	notRun := take(func(r indexRow) bool { return r.Status == reports.StatusNotRun })
+	problems := take(func(r indexRow) bool { return r.Status != reports.StatusPass })
 	core := takeFamilies(mapSlice(coreFamilies, func(f coreFamily) string { return f.name }))
 	groups = append(groups, indexGroup{groupProblems, problems}, indexGroup{groupCore, core})
 	for _, kind := range faultKinds {

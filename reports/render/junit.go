@@ -1,4 +1,4 @@
-package reports
+package render
 
 import (
 	"cmp"
@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/unibus/unibus/reports"
 	"github.com/unibus/unibus/reports/check"
 )
 
@@ -50,7 +51,7 @@ type junitProblem struct {
 
 // JUnitXML is the proof as one JUnit suite with a case for each claim and self-test. An
 // inconclusive run has an error, and never only passes.
-func JUnitXML(p Proof) ([]byte, error) {
+func JUnitXML(p reports.Proof) ([]byte, error) {
 	ev := p.Evidence
 	s := junitSuite{
 		Name: ev.Name(), Time: fmt.Sprintf("%.3f", ev.Seconds),
@@ -83,7 +84,7 @@ func JUnitXML(p Proof) ([]byte, error) {
 
 // junitCases leads with what went wrong. An early end is one error; the claims that it left without
 // a verdict are skipped.
-func junitCases(p Proof) []junitCase {
+func junitCases(p reports.Proof) []junitCase {
 	class := p.Evidence.Name()
 	var grave, run, rest []junitCase
 	for _, r := range p.GravestFirst() {
@@ -101,7 +102,7 @@ func junitCases(p Proof) []junitCase {
 	if p.Stopped != "" {
 		_, folded := p.Shown()
 		run = append(run, junitCase{Name: "run", ClassName: class,
-			Error: &junitProblem{Message: p.Stopped, Type: "stopped-early", Text: FoldedText(folded)}})
+			Error: &junitProblem{Message: p.Stopped, Type: "stopped-early", Text: reports.FoldedText(folded)}})
 	}
 	for i, e := range p.Evidence.Errors {
 		run = append(run, junitCase{Name: fmt.Sprintf("harness %d", i+1), ClassName: class,
@@ -114,7 +115,7 @@ func junitCases(p Proof) []junitCase {
 	}
 	for i, s := range p.Evidence.NotExamined {
 		cs = append(cs, junitCase{Name: fmt.Sprintf("not examined %d", i+1), ClassName: class,
-			Skipped: &junitProblem{Message: NotExaminedLabel + s}})
+			Skipped: &junitProblem{Message: reports.NotExaminedLabel + s}})
 	}
 	for _, t := range p.SelfTests {
 		cs = append(cs, junitSelfTest(class, t))
@@ -128,7 +129,7 @@ func junitCases(p Proof) []junitCase {
 	return cs
 }
 
-func junitClaim(p Proof, r ClaimResult) junitCase {
+func junitClaim(p reports.Proof, r reports.ClaimResult) junitCase {
 	class, notRun := p.Evidence.Name(), p.Evidence.NotRun
 	c := junitCase{Name: r.Claim.ID, ClassName: class, Out: r.Claim.Text}
 	problem := &junitProblem{Message: p.Observed(r), Type: r.Result.Code}
@@ -154,12 +155,12 @@ func junitClaim(p Proof, r ClaimResult) junitCase {
 	return c
 }
 
-func junitText(d Diagnosis) string {
+func junitText(d reports.Diagnosis) string {
 	lines := mapSlice(diagnosisFields(d, check.MaxWitnesses), func(f field) string { return f.label + ": " + f.text })
 	return strings.Join(lines, "\n")
 }
 
-func junitSelfTest(class string, t SelfTest) junitCase {
+func junitSelfTest(class string, t reports.SelfTest) junitCase {
 	c := junitCase{Name: "self-test " + t.Corruption + " of " + cmp.Or(t.Object, t.Claim), ClassName: class, Out: t.Note}
 	switch {
 	case t.Skipped:
@@ -167,7 +168,7 @@ func junitSelfTest(class string, t SelfTest) junitCase {
 	case !t.Detected:
 		c.Error = &junitProblem{Type: t.Code,
 			Message: "The checker did not detect the corrupted history: want " + t.Want + ", got " +
-				VerdictWithCode(t.Got, t.Code)}
+				reports.VerdictWithCode(t.Got, t.Code)}
 	}
 	return c
 }

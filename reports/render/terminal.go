@@ -1,4 +1,4 @@
-package reports
+package render
 
 import (
 	"fmt"
@@ -6,11 +6,12 @@ import (
 	"os"
 	"strings"
 
+	"github.com/unibus/unibus/reports"
 	"github.com/unibus/unibus/reports/text"
 )
 
-// This file prints the summary at the end of a run, wrapped and coloured for a terminal. Its input is one [Proof] for
-// each scenario, which holds the scenario's verdicts and a diagnosis for each failure.
+// This file prints the summary at the end of a run, wrapped and coloured for a terminal. Its input is one
+// [reports.Proof] for each scenario, which holds the scenario's verdicts and a diagnosis for each failure.
 
 // ansi maps each tone to the escape sequence of its colour: green, bold red, yellow and dim.
 var ansi = map[string]string{toneGood: "\x1b[32m", toneBad: "\x1b[1;31m", toneOpen: "\x1b[33m", toneMuted: "\x1b[2m"}
@@ -49,19 +50,19 @@ const maxProblems = 5
 
 // Headline summarizes a run. It lists the scenarios that did not pass with their diagnoses, most severe first. Then
 // come the warnings, what was not checked, and totals for lost writes, the longest gap and faults.
-func Headline(proofs []Proof) string { return strings.TrimSpace(plainScreen.headline(proofs)) }
+func Headline(proofs []reports.Proof) string { return strings.TrimSpace(plainScreen.headline(proofs)) }
 
 // PrintHeadline writes the [Headline] to w, with the same wrapping and colours as [PrintTable].
-func PrintHeadline(w io.Writer, proofs []Proof) error {
+func PrintHeadline(w io.Writer, proofs []reports.Proof) error {
 	if _, err := io.WriteString(w, screenOf(w).headline(proofs)); err != nil {
 		return fmt.Errorf("print headline: %w", err)
 	}
 	return nil
 }
 
-func (s screen) headline(proofs []Proof) string {
+func (s screen) headline(proofs []reports.Proof) string {
 	var blocks []string
-	bad := NotPassed(proofs)
+	bad := reports.NotPassed(proofs)
 	for _, proof := range bad[:min(len(bad), maxProblems)] {
 		word := proof.Status.Word()
 		// lead is the reason for the status, and statusClass is its tone.
@@ -80,7 +81,7 @@ func (s screen) headline(proofs []Proof) string {
 	}
 	rest := ""
 	for _, what := range notExamined(proofs) {
-		rest += s.wrap(NotExaminedLabel, what)
+		rest += s.wrap(reports.NotExaminedLabel, what)
 	}
 	totals := highlightsOfAll(proofs)
 	// The lines are lost writes, messages that were removed as expected, and gaps and faults.

@@ -1,4 +1,4 @@
-package reports_test
+package render_test
 
 import (
 	"fmt"
@@ -9,6 +9,7 @@ import (
 	"github.com/unibus/unibus/reports/check"
 	"github.com/unibus/unibus/reports/history"
 	"github.com/unibus/unibus/reports/internal/sample"
+	"github.com/unibus/unibus/reports/render"
 )
 
 func stopEarly(h *history.History, why string) {
@@ -78,10 +79,10 @@ func TestReusedRevisionCountsAsLost(t *testing.T) {
 	p, _ := sample.Outputs(t, h, sample.Evidence("node-kill",
 		sample.Positive("kv-linearizable", "The keys are registers.", check.KVLinearizable{Target: "carts"}),
 		sample.Positive("kv-durable", "The last value stays.", check.KVDurable{Target: "carts", History: 1})))
-	if got := reports.Headline([]reports.Proof{p}); !strings.Contains(got, "1 of 3 acknowledged writes lost") {
+	if got := render.Headline([]reports.Proof{p}); !strings.Contains(got, "1 of 3 acknowledged writes lost") {
 		t.Error(got)
 	}
-	sample.WantInOrder(t, map[string]string{"terminal": reports.OnTerminal([]reports.Proof{p}, 80, false)},
+	sample.WantInOrder(t, map[string]string{"terminal": render.OnTerminal([]reports.Proof{p}, 80, false)},
 		"lost writes 1 (at most 0)", "missing at the end 0")
 }
 
@@ -100,8 +101,8 @@ func TestEarlyEndGivesItsReason(t *testing.T) {
 			if p.Status != reports.StatusInconclusive || !strings.Contains(all["junit"], `failures="0" errors="1"`) {
 				t.Errorf("%s\n%s", p.Status, all["junit"])
 			}
-			all["table"] = reports.Table([]reports.Proof{p}, reports.Claims)
-			all["brief"] = reports.Table([]reports.Proof{p}, reports.Brief)
+			all["table"] = render.Table([]reports.Proof{p}, render.Claims)
+			all["brief"] = render.Table([]reports.Proof{p}, render.Brief)
 			sample.WantNowhere(t, all, "has no mark|no-mark|acknowledged writes lost")
 		})
 	}
@@ -182,7 +183,7 @@ func TestNoTimeForWhatDidNotHappen(t *testing.T) {
 	h.Events = append(h.Events, history.ConvergedEvent("first start", history.Convergence{Why: "no node is ready"}))
 	p, _ := sample.Outputs(t, h, sample.Evidence("node-kill",
 		sample.Positive("recovery", "It recovers.", check.Converged{})))
-	table := reports.Table([]reports.Proof{p}, reports.Claims)
+	table := render.Table([]reports.Proof{p}, render.Claims)
 	if strings.Contains(table, " 0 s") || len(p.Timings()) > 0 {
 		t.Errorf("timings %v\n%s", p.Timings(), table)
 	}

@@ -1,6 +1,6 @@
 //go:build long
 
-package reports_test
+package render_test
 
 import (
 	"bufio"

@@ -1,4 +1,4 @@
-package reports_test
+package render_test
 
 import (
 	"fmt"
@@ -9,6 +9,7 @@ import (
 	"github.com/unibus/unibus/reports/check"
 	"github.com/unibus/unibus/reports/history"
 	"github.com/unibus/unibus/reports/internal/sample"
+	"github.com/unibus/unibus/reports/render"
 	"github.com/unibus/unibus/reports/text"
 )
 
@@ -49,7 +50,7 @@ func TestFailureNamesFaultAndDeed(t *testing.T) {
 	if fix := p.Failures()[0].Fix; fix != "" {
 		t.Errorf("the record shows no cause, and the advice is %q", fix)
 	}
-	all["table"] = reports.Table([]reports.Proof{p}, reports.Claims)
+	all["table"] = render.Table([]reports.Proof{p}, render.Claims)
 	sample.WantInOrder(t, all, "app-claim", "write-gap")
 }
 
@@ -76,7 +77,7 @@ func TestTableShowsTheWorstValueBesideItsBound(t *testing.T) {
 	}
 	p := sample.Proof(t, sample.Evidence("x", sample.Positive("c", "", check.Measured{Names: []string{"step"},
 		Bounds: []check.Bound{check.AtMost("retries", 5), check.AtLeast("peers", 2)}})), h)
-	sample.WantInOrder(t, map[string]string{"terminal": reports.OnTerminal([]reports.Proof{p}, 80, false)},
+	sample.WantInOrder(t, map[string]string{"terminal": render.OnTerminal([]reports.Proof{p}, 80, false)},
 		"retries 9 (at most 5)", "peers 1 (at least 2)", `"retries" is 9, and must be at most 5`)
 }
 
@@ -86,7 +87,7 @@ func TestTerminalFitsItsWidth(t *testing.T) {
 	ev.NotExamined, ev.Command = []string{long}, "chaos run"+strings.Repeat(" --flag value", 20)
 	p := sample.Proof(t, ev, shopHistory())
 	for _, columns := range []int{60, 80, 120} {
-		for line := range strings.SplitSeq(reports.OnTerminal([]reports.Proof{p}, columns, false), "\n") {
+		for line := range strings.SplitSeq(render.OnTerminal([]reports.Proof{p}, columns, false), "\n") {
 			if text.Width(line) > columns || strings.Contains(line, "\x1b") {
 				t.Errorf("%d columns: %q", columns, line)
 			}

@@ -1,4 +1,4 @@
-package reports
+package render
 
 import (
 	"cmp"
@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/unibus/unibus/reports"
 	"github.com/unibus/unibus/reports/history"
 	"github.com/unibus/unibus/reports/text"
 )
@@ -110,7 +111,7 @@ const maxPageTraffic = 10_000
 // pageTraffic selects the traffic records to embed in the HTML report, and returns the total before sampling. Records
 // are grouped by relevance and each group is sampled separately, so that a flood of ordinary messages cannot displace
 // the witnesses or the log.
-func pageTraffic(h *history.History, diagnoses []Diagnosis) (kept []*history.Traffic, all int) {
+func pageTraffic(h *history.History, diagnoses []reports.Diagnosis) (kept []*history.Traffic, all int) {
 	const slot = int64(500 * time.Millisecond)
 	// Time is divided into slots. exact has the times of the witnesses, and near has the numbers of their slots and of
 	// the slots on either side.

@@ -1,4 +1,4 @@
-package reports
+package render
 
 // Beside is a table that compares the impact of each fault on an application between Build and the reference build
 // Other. Both builds ran the same plan.

@@ -1,9 +1,11 @@
-package reports
+package render
 
 import (
 	"fmt"
 	"slices"
 	"strings"
+
+	"github.com/unibus/unibus/reports"
 )
 
 // MatrixHTML is the page of a matrix. It refers to no other file, so it can be published alone.
@@ -19,13 +21,13 @@ type Matrix struct {
 // MatrixColumn is what one build did.
 type MatrixColumn struct {
 	Build  string // such as "nats-server@v2.15.3"
-	Proofs []Proof
+	Proofs []reports.Proof
 }
 
 // MatrixRow is one scenario. Its proofs are in the order of the columns, nil where it was not run.
 type MatrixRow struct {
 	Scenario, Doc string
-	Proofs        []*Proof
+	Proofs        []*reports.Proof
 }
 
 // Rows lists the scenarios in the order in which they were run, without negative controls.
@@ -40,7 +42,7 @@ func (m Matrix) Rows() []MatrixRow {
 			at := slices.IndexFunc(rows, func(r MatrixRow) bool { return r.Scenario == ev.Scenario })
 			if at < 0 {
 				at = len(rows)
-				rows = append(rows, MatrixRow{ev.Scenario, ev.Doc, make([]*Proof, len(m.Columns))})
+				rows = append(rows, MatrixRow{ev.Scenario, ev.Doc, make([]*reports.Proof, len(m.Columns))})
 			}
 			rows[at].Proofs[i] = &p
 		}
@@ -53,8 +55,8 @@ type matrixPage struct {
 	Matrix
 	Heads []matrixHead
 	Rows  []matrixRow
-	Run   Evidence // of the last proof
-	News  []string // cells that differ from their last night
+	Run   reports.Evidence // of the last proof
+	News  []string         // cells that differ from their last night
 }
 
 type matrixHead struct {
@@ -79,7 +81,7 @@ type matrixCell struct {
 	Build       string
 	Word, Class string
 	Highlights  highlights
-	Failed      []ClaimResult
+	Failed      []reports.ClaimResult
 	Why         string // of a run that did not pass
 	NotExamined []string
 	New         bool
@@ -120,7 +122,7 @@ func (m Matrix) HTML() ([]byte, error) {
 					p.News = append(p.News, news)
 				}
 				p.Heads[i].All++
-				if proof.Status == StatusPass {
+				if proof.Status == reports.StatusPass {
 					p.Heads[i].Passed++
 				}
 			}
@@ -131,10 +133,10 @@ func (m Matrix) HTML() ([]byte, error) {
 	return execute("matrix.html.tmpl", p)
 }
 
-func (c *matrixCell) fill(p Proof) {
+func (c *matrixCell) fill(p reports.Proof) {
 	c.Word, c.Class = p.Status.Word(), statusClass(p.Status)
 	c.Highlights, c.Failed, c.NotExamined = highlightsOf(p), p.Failed(), p.Evidence.NotExamined
-	if p.Status != StatusPass {
+	if p.Status != reports.StatusPass {
 		c.Why = p.Reason()
 	}
 }

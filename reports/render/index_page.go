@@ -1,27 +1,29 @@
-package reports
+package render
 
 import (
 	"fmt"
 	"slices"
+
+	"github.com/unibus/unibus/reports"
 )
 
 // An EarlierRun is a link from the index page of an output folder to the page of an earlier run.
 type EarlierRun struct {
-	RunInfo
+	reports.RunInfo
 	Page    string // relative address
-	Status  Status
+	Status  reports.Status
 	Summary string
 }
 
 // IndexPage renders the page that lists the scenarios of the newest run in an output folder.
-func IndexPage(x Index, earlier []EarlierRun) ([]byte, error) {
+func IndexPage(x reports.Index, earlier []EarlierRun) ([]byte, error) {
 	p := newIndexPage(x)
 	p.Others = earlier
 	return p.html()
 }
 
 // ArchivedIndexPage is [IndexPage] for an earlier run. The page links to the page of the newest run.
-func ArchivedIndexPage(x Index) ([]byte, error) {
+func ArchivedIndexPage(x reports.Index) ([]byte, error) {
 	p := newIndexPage(x)
 	p.Earlier = true
 	return p.html()
@@ -35,18 +37,18 @@ func (p indexPage) html() (html []byte, err error) {
 }
 
 type indexRow struct {
-	IndexEntry
+	reports.IndexEntry
 	Word, Class string
 	Doc, Reason string
 	Claims      []claimView // the gravest first
 	Folded      []claimView
-	Warnings    []Diagnosis
+	Warnings    []reports.Diagnosis
 	Highlights  highlights
 }
 
 type indexPage struct {
 	page
-	Index
+	reports.Index
 	Families    []familyLine
 	Clients     string          // says which clients the Families measured
 	Groups      []indexGroup    // all scenarios except for the Controls
@@ -58,29 +60,29 @@ type indexPage struct {
 	Warnings    []diagnosisView
 	Highlights  highlights
 	NotExamined []string
-	Build       Build
+	Build       reports.Build
 	Earlier     bool // the page is in the folder of an earlier run
 	Others      []EarlierRun
 }
 
 // newIndexPage prepares the summary of all bundles.
-func newIndexPage(x Index) indexPage {
+func newIndexPage(x reports.Index) indexPage {
 	proofs := x.Proofs()
-	ip := indexPage{Index: x, Overall: statusClass(WorstStatus(proofs)), Highlights: highlightsOfAll(proofs),
+	ip := indexPage{Index: x, Overall: statusClass(reports.WorstStatus(proofs)), Highlights: highlightsOfAll(proofs),
 		NotExamined: notExamined(proofs), Warnings: mapSlice(warningsOf(proofs), viewWarning)}
 	ip.Families = familyLines(proofs)
 	ip.Clients = measuredClientsNote(ip.Families)
 	if x.Info.Shard != "" {
 		ip.NotExamined = append(ip.NotExamined, "The scenarios of the other shards; this is shard "+x.Info.Shard+".")
 	}
-	if bad := NotPassed(proofs); len(bad) > 0 {
+	if bad := reports.NotPassed(proofs); len(bad) > 0 {
 		p := bad[0]
 		ip.Lead = fmt.Sprintf("%s %s: %s", p.Status.Word(), p.Evidence.Name(), lead(p))
 		ip.Failures = mapSlice(p.Failures(), viewFailure)
 	}
 	var rows []indexRow // the most severe problem first
 	for _, e := range slices.SortedStableFunc(slices.Values(x.Bundles),
-		func(a, b IndexEntry) int { return WorseProof(a.ProofOrStandIn(), b.ProofOrStandIn()) }) {
+		func(a, b reports.IndexEntry) int { return reports.WorseProof(a.ProofOrStandIn(), b.ProofOrStandIn()) }) {
 		r := reportPage{Proof: e.ProofOrStandIn()}
 		r.claims()
 		row := indexRow{IndexEntry: e, Word: e.Status.Word(), Class: statusClass(e.Status), Doc: r.Evidence.Doc,

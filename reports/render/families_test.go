@@ -1,4 +1,4 @@
-package reports_test
+package render_test
 
 import (
 	"strings"
@@ -8,6 +8,7 @@ import (
 	"github.com/unibus/unibus/reports/check"
 	"github.com/unibus/unibus/reports/history"
 	"github.com/unibus/unibus/reports/internal/sample"
+	"github.com/unibus/unibus/reports/render"
 )
 
 func TestFamiliesShowTheFigureThatCounts(t *testing.T) {
@@ -25,7 +26,7 @@ func TestFamiliesShowTheFigureThatCounts(t *testing.T) {
 		proof("another", check.Answers{}),
 	}
 	var b strings.Builder
-	must(t, reports.PrintFamilies(&b, proofs))
+	must(t, render.PrintFamilies(&b, proofs))
 	const want = `
 FAIL  lone node        lone-node: acked without quorum 1 (at most 0)
 PASS  node kill        Writes paused for at most 18 s.
@@ -39,11 +40,11 @@ Measured with tuned nats.go clients; others may wait longer.
 	b.Reset()
 	freeze := proof("dataplane-failover", check.ClientGaps{EndSeconds: 30})
 	freeze.Evidence.Scenario = "dataplane-pause"
-	must(t, reports.PrintFamilies(&b, []reports.Proof{freeze}))
+	must(t, render.PrintFamilies(&b, []reports.Proof{freeze}))
 	if !strings.HasPrefix(b.String(), "\nPASS  client failover  Clients waited at most 18 s after a node froze.\n\n") {
 		t.Errorf("a freeze without a kill: %s", &b)
 	}
-	table := reports.Table(proofs, reports.Claims)
+	table := render.Table(proofs, render.Claims)
 	if strings.Contains(table, "at most 30 s") || !strings.Contains(table, "1 of 1 verified, 1 expected failure") {
 		t.Errorf("a bound that held stands beside a failure, or a control counts as a claim:\n%s", table)
 	}
@@ -57,11 +58,11 @@ func TestHeadlinesSayWhoseTimeTheyGive(t *testing.T) {
 	p := sample.Proof(t, sample.Evidence("node-kill",
 		sample.Positive("writes", "It holds.", check.Availability{Targets: []string{"ORDERS"}}),
 		sample.Positive("clients", "It holds.", check.ClientGaps{Clients: []string{"pub"}})), h)
-	if got := reports.HeadlineTimes(p); got != "longest write gap 2 s (ORDERS), longest client wait 2 s (publishers)" {
+	if got := render.HeadlineTimes(p); got != "longest write gap 2 s (ORDERS), longest client wait 2 s (publishers)" {
 		t.Errorf("the report says %q", got)
 	}
 	var b strings.Builder
-	must(t, reports.PrintFamilies(&b, []reports.Proof{p}))
+	must(t, render.PrintFamilies(&b, []reports.Proof{p}))
 	if !strings.Contains(b.String(), "at most 2 s.\n\nMeasured with tuned nats.go clients (writes to ORDERS);") {
 		t.Errorf("the family says %q", &b)
 	}
@@ -74,7 +75,7 @@ func TestSummaryRoundsTimesUp(t *testing.T) {
 		}}
 		p := sample.Proof(t, sample.Evidence("node-kill", sample.Positive("writes", "It holds.", check.Availability{})), h)
 		var b strings.Builder
-		must(t, reports.PrintFamilies(&b, []reports.Proof{p}))
+		must(t, render.PrintFamilies(&b, []reports.Proof{p}))
 		if !strings.Contains(b.String(), "at most "+want+" s.") {
 			t.Errorf("a gap of %d ms: want %s s in %q", ms, want, &b)
 		}

@@ -1,10 +1,11 @@
-package reports
+package render
 
 import (
 	"fmt"
 	"slices"
 	"strings"
 
+	"github.com/unibus/unibus/reports"
 	"github.com/unibus/unibus/reports/text"
 )
 
@@ -13,7 +14,7 @@ type field struct{ label, text string }
 
 // diagnosisFields returns the non-empty parts of d, with at most maxWitnesses witnesses. It omits a witness whose text
 // is already in d.Observed.
-func diagnosisFields(d Diagnosis, maxWitnesses int) []field {
+func diagnosisFields(d reports.Diagnosis, maxWitnesses int) []field {
 	all := []field{{"Expected", d.Expected}, {"Fault", d.Fault}, {"Caused by", d.Follows}, {"Observed", d.Observed}}
 	for _, w := range d.Evidence[:min(maxWitnesses, len(d.Evidence))] {
 		if strings.Contains(d.Observed, w.Text) {
@@ -32,10 +33,10 @@ func diagnosisFields(d Diagnosis, maxWitnesses int) []field {
 	return slices.DeleteFunc(all, func(f field) bool { return f.text == "" })
 }
 
-func diagnosisTitle(d Diagnosis) string { return d.Claim + " (" + d.Code + ")" }
+func diagnosisTitle(d reports.Diagnosis) string { return d.Claim + " (" + d.Code + ")" }
 
 // DiagnosisText formats a diagnosis for the terminal.
-func DiagnosisText(d Diagnosis) string {
+func DiagnosisText(d reports.Diagnosis) string {
 	return strings.TrimSpace(formatBlock(d, "", text.DefaultColumns))
 }
 
@@ -43,9 +44,9 @@ func DiagnosisText(d Diagnosis) string {
 const maxField = 800
 
 // formatBlock formats d as wrapped lines, with prefix before the title.
-func formatBlock(d Diagnosis, prefix string, columns int) string {
+func formatBlock(d reports.Diagnosis, prefix string, columns int) string {
 	s := text.Wrap(prefix, text.OneLine(diagnosisTitle(d)), columns)
-	for _, f := range diagnosisFields(d, ShownEvidence) {
+	for _, f := range diagnosisFields(d, reports.ShownEvidence) {
 		s += text.Wrap(fmt.Sprintf("  %-10s", f.label), text.Ellipsis(text.OneLine(f.text), maxField), columns)
 	}
 	return s

@@ -1,4 +1,4 @@
-package reports
+package render
 
 import (
 	"fmt"
@@ -8,13 +8,14 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/unibus/unibus/reports"
 	"github.com/unibus/unibus/reports/check"
 	"github.com/unibus/unibus/reports/text"
 )
 
 // This file summarizes the core scenarios, with one verdict for each family (a group of related scenarios). A family
 // that passed is described by its key measurements, and any other family by its worst scenario. The input is one
-// [Proof] for each scenario, and the measurements are the named figures in the results of its claims.
+// [reports.Proof] for each scenario, and the measurements are the named figures in the results of its claims.
 
 // A coreFamily is a row of the summary.
 type coreFamily struct {
@@ -51,12 +52,16 @@ type familyLine struct {
 }
 
 // familyLines returns a line for each core family that has a proof.
-func familyLines(proofs []Proof) (lines []familyLine) {
+func familyLines(proofs []reports.Proof) (lines []familyLine) {
 	// A scenario that left no proof is represented by a placeholder without a Format. If its family is unknown too,
 	// it could belong to any family.
-	incomplete := slices.ContainsFunc(proofs, func(p Proof) bool { return p.Format == "" && p.Evidence.Family == "" })
+	incomplete := slices.ContainsFunc(proofs, func(p reports.Proof) bool {
+		return p.Format == "" &&
+			p.Evidence.Family == ""
+	})
 	for _, core := range coreFamilies {
-		members := slices.DeleteFunc(slices.Clone(proofs), func(p Proof) bool { return p.Evidence.Family != core.name })
+		members := slices.DeleteFunc(slices.Clone(proofs),
+			func(p reports.Proof) bool { return p.Evidence.Family != core.name })
 		if len(members) > 0 {
 			lines = append(lines, core.line(members, incomplete))
 		}
@@ -67,9 +72,9 @@ func familyLines(proofs []Proof) (lines []familyLine) {
 // line summarizes the family's proofs. If they may be incomplete, it shows a pass as inconclusive.
 func (core coreFamily) line(members family, incomplete bool) familyLine {
 	line := familyLine{Title: core.title}
-	worst := slices.MinFunc(members, WorseProof)
+	worst := slices.MinFunc(members, reports.WorseProof)
 	status := worst.Status
-	if status == StatusPass {
+	if status == reports.StatusPass {
 		line.sentences = slices.DeleteFunc(core.describe(members), func(s string) bool { return s == "" })
 		line.measured = len(line.sentences) > 0
 		// The summary quotes the longest time, so name the streams of the claim that measured it.
@@ -78,8 +83,8 @@ func (core coreFamily) line(members family, incomplete bool) familyLine {
 	} else {
 		line.sentences = []string{text.JoinSome(": ", worst.Evidence.Name(), briefReason(worst))}
 	}
-	if status == StatusPass && incomplete {
-		status = StatusInconclusive
+	if status == reports.StatusPass && incomplete {
+		status = reports.StatusInconclusive
 		line.sentences = slices.Insert(line.sentences, 0, "The run is incomplete. So far:")
 	}
 	line.Word = status.Word()
@@ -110,7 +115,7 @@ func measuredClientsNote(lines []familyLine) string {
 
 // PrintFamilies writes one verdict for each core family: lone node, quorum loss, node kill, R1, client failover and
 // cold start. It omits a family that has no proof. A last line says which clients were measured.
-func PrintFamilies(w io.Writer, proofs []Proof) error {
+func PrintFamilies(w io.Writer, proofs []reports.Proof) error {
 	lines := familyLines(proofs)
 	rows := mapSlice(lines, func(l familyLine) row {
 		return row{word: l.Word, tone: l.Class, name: l.Title, lines: l.sentences}
@@ -130,7 +135,7 @@ func PrintFamilies(w io.Writer, proofs []Proof) error {
 }
 
 // briefReason says in a few words why a proof did not pass.
-func briefReason(p Proof) string {
+func briefReason(p reports.Proof) string {
 	const maxLength = 80
 	if p.Stalled() {
 		return "the machine stalled"
@@ -144,7 +149,7 @@ func briefReason(p Proof) string {
 }
 
 // A family holds the proofs of one family of scenarios.
-type family []Proof
+type family []reports.Proof
 
 // values returns the named measurement of each claim that has the given checker and verdict, if that verdict is the
 // expected one. A negative control is expected to fail, and any other claim to pass. values ignores scenarios that ran
@@ -216,7 +221,7 @@ func (f family) nodeKill() []string {
 
 func (f family) clientFailover() []string {
 	waited := func(scenario, fault string) string {
-		runs := slices.DeleteFunc(slices.Clone(f), func(p Proof) bool { return p.Evidence.Scenario != scenario })
+		runs := slices.DeleteFunc(slices.Clone(f), func(p reports.Proof) bool { return p.Evidence.Scenario != scenario })
 		return runs.longest("Clients waited at most %s s after "+fault+".", check.ClientGaps{}, longestGapFigure)
 	}
 	return []string{waited("dataplane-kill", "a node was killed"), waited("dataplane-pause", "a node froze")}
@@ -241,7 +246,7 @@ func (f family) withoutQuorum() []string {
 // singleReplica contrasts the R1 scenario, in which writes are expected to fail, with the replicated scenarios. The
 // replicated scenarios are recognized by having no negative control.
 func (f family) singleReplica() []string {
-	replicated := slices.DeleteFunc(slices.Clone(f), func(p Proof) bool { return p.Tally().Controls > 0 })
+	replicated := slices.DeleteFunc(slices.Clone(f), func(p reports.Proof) bool { return p.Tally().Controls > 0 })
 	return []string{
 		sumText("With the only replica down, all %s writes failed.", f.values(check.Fail, check.Availability{}, "attempts")),
 		replicated.lost("With three replicas, no write was lost"),
