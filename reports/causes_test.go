@@ -11,6 +11,7 @@ import (
 	"github.com/unibus/unibus/reports"
 	"github.com/unibus/unibus/reports/check"
 	"github.com/unibus/unibus/reports/history"
+	"github.com/unibus/unibus/reports/internal/judge"
 	"github.com/unibus/unibus/reports/internal/sample"
 )
 
@@ -407,6 +408,6 @@ func TestARequestThatWasNeverSentBlamesNoConsumer(t *testing.T) {
 func traced(h *history.History, results ...reports.ClaimResult) reports.Proof {
 	p := reports.Proof{Claims: results, Faults: history.Faults(h)}
 	p.TraceCauses(h)
-	p.Status, p.Why = reports.Conclude(p)
+	p.Status, p.Why = judge.Conclude(p)
 	return p
 }

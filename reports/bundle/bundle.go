@@ -20,6 +20,7 @@ import (
 
 	"github.com/unibus/unibus/reports"
 	"github.com/unibus/unibus/reports/history"
+	"github.com/unibus/unibus/reports/internal/judge"
 	"github.com/unibus/unibus/reports/render"
 )
 
@@ -135,7 +136,7 @@ func (b *Bundle) Seal(ev reports.Evidence) (*Sealed, error) {
 	}
 	b.sealed = true
 	s := &Sealed{dir: b.dir, Evidence: ev, History: &history.History{}}
-	s.Evidence.Format, s.Evidence.Rules = reports.EvidenceFormat, reports.RulesRevision
+	s.Evidence.Format, s.Evidence.Rules = reports.EvidenceFormat, judge.RulesRevision
 	err := b.closeRecord()
 	if err == nil {
 		err = s.readBack()

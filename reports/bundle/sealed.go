@@ -8,6 +8,7 @@ import (
 
 	"github.com/unibus/unibus/reports"
 	"github.com/unibus/unibus/reports/history"
+	"github.com/unibus/unibus/reports/internal/judge"
 	"github.com/unibus/unibus/reports/render"
 )
 
@@ -111,7 +112,7 @@ func (s *Sealed) write(p reports.Proof) error {
 // Judge runs the checkers and their self-tests. The result follows from the evidence alone: the
 // same bundle gives the same proof, byte for byte.
 func (s *Sealed) Judge() (reports.Proof, error) {
-	p, err := reports.JudgeRun(s.Evidence, s.History)
+	p, err := judge.Run(s.Evidence, s.History)
 	if err != nil {
 		return reports.Proof{}, fmt.Errorf("judge bundle: %w", err)
 	}

@@ -10,6 +10,7 @@ import (
 	"github.com/unibus/unibus/reports"
 	"github.com/unibus/unibus/reports/bundle"
 	"github.com/unibus/unibus/reports/check"
+	"github.com/unibus/unibus/reports/internal/judge"
 	"github.com/unibus/unibus/reports/text"
 )
 
@@ -30,12 +31,12 @@ func verifyLegacyProof(stored reports.Proof, sealed *bundle.Sealed) (*judgement,
 		unconfirmed   []string   // IDs of the claims for which this version reaches another verdict
 		disagreements []string   // a note for each of those claims
 	)
-	deadline := time.Now().Add(reports.MaxJudging)
+	deadline := time.Now().Add(judge.Timeout)
 	for i, was := range stored.Claims {
 		if time.Now().After(deadline) {
 			return nil, reports.ErrTooSlow
 		}
-		now := reports.JudgeClaim(sealed.Evidence.Claims[i], sealed.Evidence, sealed.History)
+		now := judge.Claim(sealed.Evidence.Claims[i], sealed.Evidence, sealed.History)
 		name := "claim " + now.Claim.ID
 		c.differ(name, was.Claim, now.Claim)
 		switch {
@@ -63,7 +64,7 @@ func compareWithEvidence(stored reports.Proof, sealed *bundle.Sealed) error {
 	c.differ("number of claims", len(stored.Claims), len(sealed.Evidence.Claims))
 	// conclude derives the status from the recorded verdicts. The recorded status must match, except that a recorded
 	// failure may now count as inconclusive.
-	status, _ := reports.Conclude(stored)
+	status, _ := judge.Conclude(stored)
 	failureIsNowInconclusive := stored.Status == reports.StatusFail && status == reports.StatusInconclusive
 	if !failureIsNowInconclusive {
 		c.differ("status", stored.Status, status)
@@ -81,7 +82,7 @@ func impossibleInAnyVersion(was, now reports.ClaimResult, sealed *bundle.Sealed)
 	}
 	// Every version detects a lost message, unless the claim's rules have been revised.
 	hidesLoss := was.Result.Verdict == check.Pass && now.Result.Code == check.CodeAckedMissing
-	return hidesLoss && !reports.RulesChangedFor(now.Claim, sealed.Evidence, sealed.History)
+	return hidesLoss && !judge.RulesChangedFor(now.Claim, sealed.Evidence, sealed.History)
 }
 
 // explainLegacy adds the notes and caveats that tell the user which parts of a legacy proof were taken as recorded.
@@ -112,7 +113,7 @@ func (j *judgement) addCaveat(what string) {
 // onlyRulesDiffer reports whether the stored and the recomputed proof disagree, and revisions of the rules explain
 // every disagreement.
 func onlyRulesDiffer(stored, recomputed reports.Proof, sealed *bundle.Sealed) (explained bool) {
-	revised := func(c reports.Claim) bool { return reports.RulesChangedFor(c, sealed.Evidence, sealed.History) }
+	revised := func(c reports.Claim) bool { return judge.RulesChangedFor(c, sealed.Evidence, sealed.History) }
 	for i := range min(len(stored.Claims), len(recomputed.Claims)) {
 		if verdictOf(stored.Claims[i]) == verdictOf(recomputed.Claims[i]) {
 			continue

@@ -7,6 +7,7 @@ import (
 	"github.com/unibus/unibus/reports/bundle"
 	"github.com/unibus/unibus/reports/check"
 	"github.com/unibus/unibus/reports/history"
+	"github.com/unibus/unibus/reports/internal/judge"
 )
 
 func TestOnlyRevisedRulesKeepARecordedVerdict(t *testing.T) {
@@ -23,7 +24,7 @@ func TestOnlyRevisedRulesKeepARecordedVerdict(t *testing.T) {
 		"a checker that is left": {check.KVDurable{Target: "S"}, `{"max_bytes":100}`, 0, false},
 		"an application":         {check.Application{}, `{}`, 1, true},
 		"a rule revised twice":   {check.Retention{}, `{}`, 2, true},
-		"today's rules":          {intact, `{"max_bytes":100}`, reports.RulesRevision, false},
+		"today's rules":          {intact, `{"max_bytes":100}`, judge.RulesRevision, false},
 	} {
 		s := &bundle.Sealed{Evidence: reports.Evidence{Rules: c.rules}, History: &history.History{Events: []history.Event{
 			history.MetadataEvent("first", history.Metadata{Target: "S", Config: c.config, Use: &history.Use{Name: "S"}})}}}
@@ -40,7 +41,7 @@ func TestOnlyRevisedRulesKeepARecordedVerdict(t *testing.T) {
 func TestARunThatEarlierRulesLeftUnjudgedStaysValid(t *testing.T) {
 	claims := []reports.Claim{{Spec: check.Of(check.ConsumerDelivery{})}}
 	old := &bundle.Sealed{Evidence: reports.Evidence{EachObject: true, Claims: claims, Rules: 6}}
-	today := &bundle.Sealed{Evidence: reports.Evidence{EachObject: true, Claims: claims, Rules: reports.RulesRevision}}
+	today := &bundle.Sealed{Evidence: reports.Evidence{EachObject: true, Claims: claims, Rules: judge.RulesRevision}}
 	unjudged, passed := reports.Proof{Status: reports.StatusInconclusive}, reports.Proof{Status: reports.StatusPass}
 	if !onlyRulesDiffer(unjudged, passed, old) {
 		t.Error("the old bundle is invalid")

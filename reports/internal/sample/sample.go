@@ -12,6 +12,7 @@ import (
 	"github.com/unibus/unibus/reports"
 	"github.com/unibus/unibus/reports/check"
 	"github.com/unibus/unibus/reports/history"
+	"github.com/unibus/unibus/reports/internal/judge"
 )
 
 // T is the part of testing.TB that this package needs.
@@ -212,7 +213,7 @@ func Intact() reports.Claim {
 // Proof checks a run that is in no bundle.
 func Proof(t T, ev reports.Evidence, h *history.History) reports.Proof {
 	t.Helper()
-	p, err := reports.JudgeRun(ev, h)
+	p, err := judge.Run(ev, h)
 	must(t, err)
 	return p
 }

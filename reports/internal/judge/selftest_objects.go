@@ -1,10 +1,11 @@
-package reports
+package judge
 
 import (
 	"fmt"
 	"slices"
 	"strings"
 
+	"github.com/unibus/unibus/reports"
 	"github.com/unibus/unibus/reports/check"
 	"github.com/unibus/unibus/reports/history"
 	"github.com/unibus/unibus/reports/text"
@@ -17,10 +18,10 @@ import (
 // testObjects runs one self-test for each stream, bucket and consumer of a run that has passed. Each test removes one
 // message or delivery from a copy of the history, and expects some claim to fail. This exposes objects that no claim
 // covers, for which a pass would mean nothing.
-func testObjects(p Proof, h *history.History) (tests []SelfTest) {
+func testObjects(p reports.Proof, h *history.History) (tests []reports.SelfTest) {
 	defer func() {
 		if panicked := recover(); panicked != nil {
-			tests = []SelfTest{{Corruption: "lose-one", Code: CodeCrashed,
+			tests = []reports.SelfTest{{Corruption: "lose-one", Code: reports.CodeCrashed,
 				Note: fmt.Sprintf("The self-test crashed: %v", panicked)}}
 		}
 	}()
@@ -35,7 +36,7 @@ func testObjects(p Proof, h *history.History) (tests []SelfTest) {
 		}
 	}
 	for _, o := range check.TestObjects(specs, h) {
-		t := SelfTest{Corruption: "lose-one", Object: o.Object, Got: check.Pass, Note: o.Note}
+		t := reports.SelfTest{Corruption: "lose-one", Object: o.Object, Got: check.Pass, Note: o.Note}
 		if o.Claim >= 0 { // the index in specs of the claim that detected the loss
 			t.Claim = ids[o.Claim]
 			t.Got = check.Fail
@@ -53,7 +54,7 @@ func testObjects(p Proof, h *history.History) (tests []SelfTest) {
 }
 
 // undetectedLossReason explains that no claim detected the losses planted by tests, which must not be empty.
-func undetectedLossReason(tests []SelfTest) string {
+func undetectedLossReason(tests []reports.SelfTest) string {
 	var names []string
 	for _, t := range tests {
 		names = append(names, t.Object)

@@ -1,4 +1,4 @@
-package reports_test
+package judge_test
 
 import (
 	"testing"

@@ -1,4 +1,4 @@
-package reports
+package judge
 
 // Internals for the external tests.
 var (

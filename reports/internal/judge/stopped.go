@@ -1,4 +1,4 @@
-package reports
+package judge
 
 import (
 	"fmt"
@@ -16,7 +16,7 @@ const (
 	errorNote     = "harness error" // its detail begins with the step
 )
 
-// stopReason is the sentence for [Proof.Stopped]. An error of a step that the evidence does not
+// stopReason is the sentence for [reports.Proof.Stopped]. An error of a step that the evidence does not
 // list as the harness's is the cluster's too: it followed the exit of a server.
 func stopReason(h *history.History, harnessErrors []string) string {
 	step := ""

@@ -1,28 +1,34 @@
-package reports
+// Package judge turns the evidence and the history of a run into its proof. It runs the checker of each claim, tests
+// each checker that passed on corrupted copies of the history, diagnoses the failures, and derives the status.
+//
+// The package reads no file, and the same input always gives the same proof. Verification depends on that.
+package judge
 
 import (
 	"fmt"
 	"math"
 	"time"
 
+	"github.com/unibus/unibus/reports"
 	"github.com/unibus/unibus/reports/check"
 	"github.com/unibus/unibus/reports/history"
 )
 
-// MaxJudging bounds the time that the claims of one bundle can take. Real bundles take seconds.
-const MaxJudging = 10 * time.Minute
+// Timeout bounds the time that the claims of one bundle can take. Real bundles take seconds.
+const Timeout = 10 * time.Minute
 
-// JudgeRun checks every claim of a run against its history, runs the self-tests, and diagnoses the failures. The proof
+// Run checks every claim of a run against its history, runs the self-tests, and diagnoses the failures. The proof
 // lacks only its EvidenceDigest.
-func JudgeRun(ev Evidence, h *history.History) (Proof, error) {
-	deadline := time.Now().Add(MaxJudging)
-	p := Proof{Format: ProofFormat, Evidence: ev, Claims: []ClaimResult{}, SelfTests: []SelfTest{},
-		Faults: history.Faults(h), Ops: len(h.Ops), Stopped: stopReason(h, ev.Errors), JudgedBy: CheckerDigest()}
+func Run(ev reports.Evidence, h *history.History) (reports.Proof, error) {
+	deadline := time.Now().Add(Timeout)
+	p := reports.Proof{Format: reports.ProofFormat, Evidence: ev, Claims: []reports.ClaimResult{},
+		SelfTests: []reports.SelfTest{},
+		Faults:    history.Faults(h), Ops: len(h.Ops), Stopped: stopReason(h, ev.Errors), JudgedBy: reports.CheckerDigest()}
 	for _, c := range ev.Claims {
 		if time.Now().After(deadline) {
-			return Proof{}, ErrTooSlow
+			return reports.Proof{}, reports.ErrTooSlow
 		}
-		r := JudgeClaim(c, ev, h)
+		r := Claim(c, ev, h)
 		p.Claims = append(p.Claims, r)
 		if r.Satisfied && !c.NegativeControl() {
 			p.SelfTests = append(p.SelfTests, selfTest(c, h, ev.Seed)...)
@@ -31,7 +37,7 @@ func JudgeRun(ev Evidence, h *history.History) (Proof, error) {
 	addAdvice(&p, h)
 	p.TraceCauses(h)
 	p.Status, p.Why = Conclude(p)
-	if p.Status == StatusPass && ev.EachObject {
+	if p.Status == reports.StatusPass && ev.EachObject {
 		p.SelfTests = append(p.SelfTests, testObjects(p, h)...)
 		p.Status, p.Why = Conclude(p)
 	}
@@ -39,11 +45,11 @@ func JudgeRun(ev Evidence, h *history.History) (Proof, error) {
 	return p, nil
 }
 
-// JudgeClaim checks one claim of a run.
-func JudgeClaim(c Claim, ev Evidence, h *history.History) ClaimResult {
-	r := ClaimResult{Claim: c}
+// Claim checks one claim of a run.
+func Claim(c reports.Claim, ev reports.Evidence, h *history.History) reports.ClaimResult {
+	r := reports.ClaimResult{Claim: c}
 	if ev.NotRun != "" {
-		r.Result = check.Result{Code: CodeNotJudged, Reason: "The scenario did not run: " + ev.NotRun}
+		r.Result = check.Result{Code: reports.CodeNotJudged, Reason: "The scenario did not run: " + ev.NotRun}
 		return r
 	}
 	r.Result = finite(runChecker(c.Spec, h))
@@ -60,12 +66,12 @@ func JudgeClaim(c Claim, ev Evidence, h *history.History) ClaimResult {
 func runChecker(s check.Spec, h *history.History) (r check.Result) {
 	defer func() {
 		if x := recover(); x != nil {
-			r = check.Result{Code: CodeCrashed, Reason: fmt.Sprintf("The checker %s crashed: %v", s.Checker, x)}
+			r = check.Result{Code: reports.CodeCrashed, Reason: fmt.Sprintf("The checker %s crashed: %v", s.Checker, x)}
 		}
 	}()
 	r, err := s.Run(h)
 	if err != nil {
-		return check.Result{Code: CodeRejected, Reason: err.Error()}
+		return check.Result{Code: reports.CodeRejected, Reason: err.Error()}
 	}
 	return r
 }
@@ -73,7 +79,7 @@ func runChecker(s check.Spec, h *history.History) (r check.Result) {
 // finite drops figures that JSON cannot hold. A result with one does not pass.
 func finite(r check.Result) check.Result {
 	if r.Verdict > check.Fail {
-		return check.Result{Code: CodeRejected, Reason: fmt.Sprintf("The checker gave the unknown verdict %d.",
+		return check.Result{Code: reports.CodeRejected, Reason: fmt.Sprintf("The checker gave the unknown verdict %d.",
 			r.Verdict)}
 	}
 	kept := r.Figures[:0:0]
@@ -81,7 +87,7 @@ func finite(r check.Result) check.Result {
 		if math.IsNaN(f.Value) || math.IsInf(f.Value, 0) {
 			r.Reason += fmt.Sprintf(" (Figure %s was %v.)", f.Name, f.Value)
 			if r.Verdict == check.Pass {
-				r.Verdict, r.Code = check.Inconclusive, CodeNotFinite
+				r.Verdict, r.Code = check.Inconclusive, reports.CodeNotFinite
 			}
 			continue
 		}
@@ -93,15 +99,15 @@ func finite(r check.Result) check.Result {
 
 // selfTest gives corrupted copies of the history to the checker of a claim that passed. A checker
 // that still passes has not shown that it can detect anything.
-func selfTest(c Claim, h *history.History, seed uint64) (ts []SelfTest) {
+func selfTest(c reports.Claim, h *history.History, seed uint64) (ts []reports.SelfTest) {
 	defer func() {
 		if x := recover(); x != nil {
-			ts = []SelfTest{{Corruption: "all", Claim: c.ID, Code: CodeCrashed,
+			ts = []reports.SelfTest{{Corruption: "all", Claim: c.ID, Code: reports.CodeCrashed,
 				Note: fmt.Sprintf("The self-test crashed: %v", x)}}
 		}
 	}()
 	for _, t := range check.RunSelfTests(c.Spec, h, seed) {
-		ts = append(ts, SelfTest{
+		ts = append(ts, reports.SelfTest{
 			Corruption: t.Corruption.Name, Claim: c.ID, Want: t.Corruption.Code, Got: t.Result.Verdict,
 			Code:     t.Result.Code,
 			Detected: t.Detected, Skipped: !t.Applied, Note: t.Note,

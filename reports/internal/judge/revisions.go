@@ -1,9 +1,10 @@
-package reports
+package judge
 
 import (
 	"encoding/json"
 	"slices"
 
+	"github.com/unibus/unibus/reports"
 	"github.com/unibus/unibus/reports/check"
 	"github.com/unibus/unibus/reports/history"
 	"github.com/unibus/unibus/reports/internal/ledger"
@@ -20,11 +21,11 @@ import (
 // A revision is a rule change that can alter the verdicts of some checkers. A bundle from before the revision keeps its
 // recorded verdicts for the affected claims.
 type revision struct {
-	number   int // as in [Evidence.Rules]
+	number   int // as in [reports.Evidence.Rules]
 	checkers []check.Checker
 	changed  string // describes the change; only for documentation
 	// appliesTo narrows the revision to some claims of its checkers; nil means all.
-	appliesTo func(Claim, *history.History) bool
+	appliesTo func(reports.Claim, *history.History) bool
 }
 
 // revisions is in ascending order. To correct a rule or a tolerance, add a row with the next number.
@@ -105,12 +106,12 @@ var revisions = []revision{{
 	appliesTo: mayExcuseRemovals,
 }}
 
-// RulesRevision is the value of [Evidence.Rules] that this version writes.
+// RulesRevision is the value of [reports.Evidence.Rules] that this version writes.
 var RulesRevision = revisions[len(revisions)-1].number
 
 // mayExcuseRemovals reports whether c's checker may accept a missing message as legitimately removed. It is false only
 // for the accounting of a stream that must keep every message, where a loss fails under every revision.
-func mayExcuseRemovals(c Claim, h *history.History) bool {
+func mayExcuseRemovals(c reports.Claim, h *history.History) bool {
 	var accounting check.StreamAccounting
 	if c.Spec.Checker != accounting.Name() {
 		return true
@@ -122,7 +123,7 @@ func mayExcuseRemovals(c Claim, h *history.History) bool {
 }
 
 // RulesChangedFor reports whether the rules of a claim have changed since its bundle was written.
-func RulesChangedFor(c Claim, ev Evidence, h *history.History) bool {
+func RulesChangedFor(c reports.Claim, ev reports.Evidence, h *history.History) bool {
 	judgesClaim := func(checker check.Checker) bool { return checker.Name() == c.Spec.Checker }
 	return slices.ContainsFunc(revisions, func(r revision) bool {
 		if r.number <= ev.Rules || !slices.ContainsFunc(r.checkers, judgesClaim) {

@@ -1,4 +1,4 @@
-package reports_test
+package judge_test
 
 import (
 	"encoding/json"
@@ -8,6 +8,7 @@ import (
 
 	"github.com/unibus/unibus/reports"
 	"github.com/unibus/unibus/reports/check"
+	"github.com/unibus/unibus/reports/internal/judge"
 	"github.com/unibus/unibus/reports/internal/sample"
 	"github.com/unibus/unibus/reports/verify"
 )
@@ -81,7 +82,7 @@ func TestStatus(t *testing.T) {
 }
 
 func TestCrashedCheckerIsInconclusive(t *testing.T) {
-	r := reports.RunChecker(sample.Intact().Spec, nil) // a nil history makes any checker crash
+	r := judge.RunChecker(sample.Intact().Spec, nil) // a nil history makes any checker crash
 	if r.Verdict != check.Inconclusive || r.Code != reports.CodeCrashed || !strings.Contains(r.Reason, "crashed") {
 		t.Errorf("got %+v", r)
 	}
@@ -89,7 +90,7 @@ func TestCrashedCheckerIsInconclusive(t *testing.T) {
 
 func TestFiguresThatJSONCannotHold(t *testing.T) {
 	for _, v := range []check.Verdict{check.Pass, check.Fail} {
-		r := reports.Finite(check.Result{Verdict: v, Figures: []check.Figure{{Name: "a", Value: math.Inf(1)},
+		r := judge.Finite(check.Result{Verdict: v, Figures: []check.Figure{{Name: "a", Value: math.Inf(1)},
 			{Name: "b", Value: 1}}})
 		if v == check.Pass && r.Verdict != check.Inconclusive || v == check.Fail && r.Verdict != check.Fail ||
 			len(r.Figures) != 1 {

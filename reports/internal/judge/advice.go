@@ -1,8 +1,9 @@
-package reports
+package judge
 
 import (
 	"strings"
 
+	"github.com/unibus/unibus/reports"
 	"github.com/unibus/unibus/reports/check"
 	"github.com/unibus/unibus/reports/history"
 	"github.com/unibus/unibus/reports/internal/advice"
@@ -13,7 +14,7 @@ import (
 
 // addAdvice suggests a fix for each failure and warning about the cluster, based on the history and the build. It does
 // not replace a fix that the checker has suggested.
-func addAdvice(p *Proof, h *history.History) {
+func addAdvice(p *reports.Proof, h *history.History) {
 	for i, r := range p.Claims {
 		if failure, ok := adviceInput(p.Evidence.Build, r, h); ok {
 			p.Claims[i].Result.Fix = failure.Fix()
@@ -30,7 +31,7 @@ func addAdvice(p *Proof, h *history.History) {
 
 // adviceInput describes r for package advice. It returns false if r needs no advice: it is not a failure of the
 // cluster, or it already has a fix.
-func adviceInput(build Build, r ClaimResult, h *history.History) (advice.Failure, bool) {
+func adviceInput(build reports.Build, r reports.ClaimResult, h *history.History) (advice.Failure, bool) {
 	harm := r.Harm()
 	failure := advice.Failure{Spec: r.Claim.Spec, Result: r.Result, At: r.FirstWitnessAt(),
 		Loss: harm == check.HarmLost, Outage: harm == check.HarmOutage || harm == check.HarmSlow, History: h,
