@@ -20,6 +20,7 @@ import (
 
 	"github.com/unibus/unibus/reports"
 	"github.com/unibus/unibus/reports/history"
+	"github.com/unibus/unibus/reports/internal/disk"
 	"github.com/unibus/unibus/reports/internal/judge"
 	"github.com/unibus/unibus/reports/render"
 )
@@ -121,7 +122,7 @@ func (b *Bundle) SaveSnapshot(name string, v any) error {
 	if !snapshotName.MatchString(name) {
 		return fmt.Errorf("save snapshot: %q is not a plain file name", name)
 	}
-	if err := reports.WriteJSON(filepath.Join(b.dir, snapshotDir, name+".json"), v); err != nil {
+	if err := disk.WriteJSON(filepath.Join(b.dir, snapshotDir, name+".json"), v); err != nil {
 		return fmt.Errorf("save snapshot %s: %w", name, err)
 	}
 	return nil
@@ -144,7 +145,7 @@ func (b *Bundle) Seal(ev reports.Evidence) (*Sealed, error) {
 	if err != nil {
 		s.Evidence.Errors = append(s.Evidence.Errors, "The record is damaged: "+err.Error())
 	}
-	if err := reports.WriteJSON(filepath.Join(b.dir, EvidenceFile), evidenceFileOf(s.Evidence)); err != nil {
+	if err := disk.WriteJSON(filepath.Join(b.dir, EvidenceFile), evidenceFileOf(s.Evidence)); err != nil {
 		return nil, fmt.Errorf("seal bundle: %w", err)
 	}
 	if s.manifest, err = hashTree(b.dir); err == nil {
@@ -180,7 +181,7 @@ func (s *Sealed) readBack() error {
 		return os.Remove(filepath.Join(s.dir, HistoryFile))
 	}
 	s.History = h
-	return reports.WriteFile(filepath.Join(s.dir, EventsFile), render.EventLines(h))
+	return disk.WriteFile(filepath.Join(s.dir, EventsFile), render.EventLines(h))
 }
 
 // Abort closes the record of a bundle that will not be sealed. The folder stays.

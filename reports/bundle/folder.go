@@ -7,7 +7,7 @@ import (
 	"path/filepath"
 	"slices"
 
-	"github.com/unibus/unibus/reports"
+	"github.com/unibus/unibus/reports/internal/disk"
 )
 
 // Is reports whether dir looks like a bundle, finished or not.
@@ -41,15 +41,15 @@ func HasProof(dir string) bool {
 	if m, err := ReadManifest(dir); err == nil {
 		return m[ProofFile] != "" // the manifest maps each of the bundle's files to its digest
 	}
-	return reports.Exists(filepath.Join(dir, ProofFile))
+	return disk.Exists(filepath.Join(dir, ProofFile))
 }
 
 // Remove deletes the files in a bundle's manifest, and the standard bundle files. An unsealed bundle has no
 // Manifest, so its logs stay: they cannot be told from a user's files.
 func Remove(dir string) error {
-	defer reports.RemoveEmpty(dir)
+	defer disk.RemoveEmpty(dir)
 	m, _ := ReadManifest(dir)
-	return reports.RemoveFiles(dir, slices.Concat(slices.Collect(maps.Keys(m)), judgementFiles,
+	return disk.RemoveFiles(dir, slices.Concat(slices.Collect(maps.Keys(m)), judgementFiles,
 		[]string{HistoryFile, EventsFile, EvidenceFile, AttestationFile, ManifestFile})...)
 }
 
@@ -61,5 +61,5 @@ func Size(dir string) int64 {
 
 // IsSealed reports whether the bundle in dir was sealed, even if it has lost its manifest since.
 func IsSealed(dir string) bool {
-	return reports.Exists(filepath.Join(dir, ManifestFile)) || HasProof(dir)
+	return disk.Exists(filepath.Join(dir, ManifestFile)) || HasProof(dir)
 }

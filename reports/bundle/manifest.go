@@ -16,6 +16,7 @@ import (
 	"strings"
 
 	"github.com/unibus/unibus/reports"
+	"github.com/unibus/unibus/reports/internal/disk"
 )
 
 // Bounds for bundles that may come from anyone.
@@ -44,7 +45,7 @@ func (m Manifest) text() []byte {
 }
 
 func (m Manifest) write(dir string) error {
-	return reports.WriteFile(filepath.Join(dir, ManifestFile), m.text())
+	return disk.WriteFile(filepath.Join(dir, ManifestFile), m.text())
 }
 
 // evidence is the manifest as it was sealed, before judgement.
@@ -83,7 +84,7 @@ var ErrUnsigned = errors.New("the bundle is not signed")
 
 // ReadAttestation reads a bundle's signature file. Package attest checks it.
 func ReadAttestation(dir string) ([]byte, error) {
-	b, err := reports.ReadSmall(dir, AttestationFile)
+	b, err := disk.ReadSmall(dir, AttestationFile)
 	if errors.Is(err, reports.ErrIncomplete) {
 		return nil, fmt.Errorf("%w: %s is missing", ErrUnsigned, AttestationFile)
 	}
@@ -92,7 +93,7 @@ func ReadAttestation(dir string) ([]byte, error) {
 
 // WriteAttestation stores a bundle's signature, and replaces an earlier one.
 func WriteAttestation(dir string, file []byte) error {
-	if err := reports.WriteFile(filepath.Join(dir, AttestationFile), file); err != nil {
+	if err := disk.WriteFile(filepath.Join(dir, AttestationFile), file); err != nil {
 		return fmt.Errorf("write %s: %w", AttestationFile, err)
 	}
 	return nil
@@ -100,7 +101,7 @@ func WriteAttestation(dir string, file []byte) error {
 
 // ReadManifest reads the manifest of the bundle in dir, without comparing it with the files.
 func ReadManifest(dir string) (Manifest, error) {
-	b, err := reports.ReadSmall(dir, ManifestFile)
+	b, err := disk.ReadSmall(dir, ManifestFile)
 	if err != nil {
 		return nil, err
 	}
@@ -200,7 +201,7 @@ func hashTree(dir string) (Manifest, error) {
 }
 
 func hashFile(dir, name string) (sum string, err error) {
-	f, err := reports.OpenIn(dir, name)
+	f, err := disk.OpenIn(dir, name)
 	if err != nil {
 		return "", err
 	}

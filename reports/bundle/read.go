@@ -13,6 +13,7 @@ import (
 
 	"github.com/unibus/unibus/reports"
 	"github.com/unibus/unibus/reports/history"
+	"github.com/unibus/unibus/reports/internal/disk"
 )
 
 // A bundle may come from anyone. These bound the memory that reading its record takes, beside
@@ -43,7 +44,7 @@ func decodeFile(name, format string, b []byte, into any) error {
 
 // readEvidence decodes evidence.json and returns its digest too.
 func readEvidence(dir string) (ev reports.Evidence, digest string, err error) {
-	b, err := reports.ReadSmall(dir, EvidenceFile)
+	b, err := disk.ReadSmall(dir, EvidenceFile)
 	if err != nil {
 		return ev, "", err
 	}
@@ -67,7 +68,7 @@ func ReadEvidence(dir string) (reports.Evidence, error) {
 
 func readProofFile(dir string) (proofFile, error) {
 	var f proofFile
-	b, err := reports.ReadSmall(dir, ProofFile)
+	b, err := disk.ReadSmall(dir, ProofFile)
 	if err == nil {
 		err = decodeFile(ProofFile, reports.ProofFormat, b, &f)
 	}
@@ -93,7 +94,7 @@ func ReadHistory(dir string) (*history.History, error) {
 
 // readHistory decodes the record and returns the digest of the file as it was read.
 func readHistory(dir string, limit int64) (h *history.History, digest string, err error) {
-	f, err := reports.OpenIn(dir, HistoryFile)
+	f, err := disk.OpenIn(dir, HistoryFile)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, "", fmt.Errorf("%w: %s is missing", reports.ErrIncomplete, HistoryFile)
 	}

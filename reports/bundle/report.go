@@ -11,6 +11,7 @@ import (
 	"strings"
 
 	"github.com/unibus/unibus/reports"
+	"github.com/unibus/unibus/reports/internal/disk"
 	"github.com/unibus/unibus/reports/render"
 )
 
@@ -41,7 +42,7 @@ func (s *Sealed) ReplaceReport(p reports.Proof) (string, error) {
 		return "", err
 	}
 	beside := dir + "." + ReportFile
-	return beside, reports.WriteFile(beside, html)
+	return beside, disk.WriteFile(beside, html)
 }
 
 // replaceReport writes the report, and a manifest of it and the rest.
@@ -51,7 +52,7 @@ func replaceReport(dir string, rest Manifest, html []byte) (err error) {
 	if st, err := os.Lstat(at); err == nil && !st.Mode().IsRegular() {
 		return fmt.Errorf("%w: %s is not a plain file", reports.ErrTampered, ReportFile)
 	}
-	if err := reports.WriteFile(at, html); err != nil {
+	if err := disk.WriteFile(at, html); err != nil {
 		return err
 	}
 	if rest[ReportFile], err = hashFile(dir, ReportFile); err != nil {

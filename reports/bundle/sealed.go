@@ -8,6 +8,7 @@ import (
 
 	"github.com/unibus/unibus/reports"
 	"github.com/unibus/unibus/reports/history"
+	"github.com/unibus/unibus/reports/internal/disk"
 	"github.com/unibus/unibus/reports/internal/judge"
 	"github.com/unibus/unibus/reports/render"
 )
@@ -89,7 +90,7 @@ func (s *Sealed) Finish() (reports.Proof, error) {
 }
 
 func (s *Sealed) write(p reports.Proof) error {
-	proof, err1 := reports.EncodeJSON(proofFileOf(p))
+	proof, err1 := disk.EncodeJSON(proofFileOf(p))
 	html, err2 := s.Report(p)
 	junit, err3 := render.JUnitXML(p)
 	if err := errors.Join(err1, err2, err3); err != nil {
@@ -97,7 +98,7 @@ func (s *Sealed) write(p reports.Proof) error {
 	}
 	m := s.manifest.evidence()
 	for name, content := range map[string][]byte{ProofFile: proof, ReportFile: html, JUnitFile: junit} {
-		if err := reports.WriteFile(filepath.Join(s.dir, name), content); err != nil {
+		if err := disk.WriteFile(filepath.Join(s.dir, name), content); err != nil {
 			return fmt.Errorf("write %s: %w", name, err)
 		}
 		var err error

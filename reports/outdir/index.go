@@ -9,6 +9,7 @@ import (
 
 	"github.com/unibus/unibus/reports"
 	"github.com/unibus/unibus/reports/bundle"
+	"github.com/unibus/unibus/reports/internal/disk"
 	"github.com/unibus/unibus/reports/render"
 )
 
@@ -53,9 +54,9 @@ func writeIndex(out string, info reports.RunInfo) error {
 	if err != nil {
 		return err
 	}
-	return errors.Join(reports.WriteJSON(filepath.Join(out, IndexJSON), indexFileOf(x)),
-		reports.WriteFile(filepath.Join(out, IndexHTML), page),
-		reports.WriteFile(filepath.Join(out, IndexMarkdown), render.IndexSummary(x)))
+	return errors.Join(disk.WriteJSON(filepath.Join(out, IndexJSON), indexFileOf(x)),
+		disk.WriteFile(filepath.Join(out, IndexHTML), page),
+		disk.WriteFile(filepath.Join(out, IndexMarkdown), render.IndexSummary(x)))
 }
 
 func (r Run) link() render.EarlierRun {

@@ -7,6 +7,7 @@ import (
 
 	"github.com/unibus/unibus/reports"
 	"github.com/unibus/unibus/reports/history"
+	"github.com/unibus/unibus/reports/internal/disk"
 )
 
 // This file defines the layout of index.json. It decodes the format unibus-index/1 as well as the current format,
@@ -15,7 +16,7 @@ import (
 const firstIndexFormat = "unibus-index/1"
 
 func readIndexFile(dir string) (reports.Index, error) {
-	b, err := reports.ReadSmall(dir, IndexJSON)
+	b, err := disk.ReadSmall(dir, IndexJSON)
 	if err != nil {
 		return reports.Index{}, err
 	}

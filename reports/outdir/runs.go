@@ -13,6 +13,7 @@ import (
 
 	"github.com/unibus/unibus/reports"
 	"github.com/unibus/unibus/reports/bundle"
+	"github.com/unibus/unibus/reports/internal/disk"
 )
 
 // This file records which run wrote which bundles, so that several runs can share an output folder without destroying
@@ -118,7 +119,7 @@ func runNumbers(out string) (numbers []int, _ error) {
 
 // read loads r's record. It rejects scenario names that are not plain folder names, because they are used as paths.
 func (r *Run) read() error {
-	text, err := reports.ReadSmall(r.Dir(), runFile)
+	text, err := disk.ReadSmall(r.Dir(), runFile)
 	if err != nil {
 		return err
 	}
@@ -143,7 +144,7 @@ func (r Run) write() error {
 	if err := os.MkdirAll(r.Dir(), 0o755); err != nil {
 		return err
 	}
-	return reports.WriteJSON(filepath.Join(r.Dir(), runFile), runRecord{runFormat, r, r.result})
+	return disk.WriteJSON(filepath.Join(r.Dir(), runFile), runRecord{runFormat, r, r.result})
 }
 
 // Dir returns the folder that holds the run's record, and its bundles that later runs have replaced.
@@ -168,7 +169,7 @@ func (r Run) Bundles() (dirs []string) {
 func (r Run) owns(name string) bool {
 	scenario := strings.TrimSuffix(name, StalledSuffix)
 	return slices.Contains(r.Scenarios, scenario) && !slices.Contains(r.laterScenarios, scenario) &&
-		!reports.Exists(filepath.Join(r.Dir(), name))
+		!disk.Exists(filepath.Join(r.Dir(), name))
 }
 
 // folderNames returns the sorted folder names that the scenarios' bundles can have. An attempt that stalled and was

@@ -11,6 +11,7 @@ import (
 
 	"github.com/unibus/unibus/reports"
 	"github.com/unibus/unibus/reports/bundle"
+	"github.com/unibus/unibus/reports/internal/disk"
 	"github.com/unibus/unibus/reports/render"
 	"github.com/unibus/unibus/reports/text"
 )
@@ -130,7 +131,7 @@ func moveBundlesToRuns(out string, runs []Run, scenarios []string) (notes []stri
 			notes = append(notes, fmt.Sprintf("moved %s of an earlier run to %s", text.Plural(len(names), "bundle"), r.Dir()))
 		}
 		newest := i == 0
-		if newest && reports.Exists(filepath.Join(out, suiteLog)) { // Ginkgo's files belong to the newest run
+		if newest && disk.Exists(filepath.Join(out, suiteLog)) { // Ginkgo's files belong to the newest run
 			names = append(names, suiteFiles...)
 		}
 		archived := r.result.Summary != ""
@@ -147,10 +148,10 @@ func moveBundlesToRuns(out string, runs []Run, scenarios []string) (notes []stri
 // removeIndex deletes the previous run's index. If the new run is killed, that index would otherwise be taken for its
 // result.
 func removeIndex(out string) error {
-	if !reports.Exists(filepath.Join(out, IndexJSON)) {
+	if !disk.Exists(filepath.Join(out, IndexJSON)) {
 		return nil
 	}
-	return reports.RemoveFiles(out, IndexHTML, IndexMarkdown, IndexJSON)
+	return disk.RemoveFiles(out, IndexHTML, IndexMarkdown, IndexJSON)
 }
 
 // moveAll moves the named entries between two folders, skipping those that do not exist.
@@ -175,7 +176,7 @@ func (r Run) archive() error {
 	if err != nil {
 		return err
 	}
-	return errors.Join(reports.WriteFile(filepath.Join(r.Dir(), IndexHTML), page), r.write())
+	return errors.Join(disk.WriteFile(filepath.Join(r.Dir(), IndexHTML), page), r.write())
 }
 
 // adoptUnrecorded creates run records for the top-level bundles that no record accounts for, such as the bundles of a

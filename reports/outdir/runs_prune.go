@@ -8,6 +8,7 @@ import (
 
 	"github.com/unibus/unibus/reports"
 	"github.com/unibus/unibus/reports/bundle"
+	"github.com/unibus/unibus/reports/internal/disk"
 )
 
 // This file keeps an output folder from growing without limit. A run writes a bundle, a directory of evidence, for
@@ -93,6 +94,6 @@ func (r Run) remove(runs []Run) error {
 	case !r.superseded(runs):
 		return r.archive() // rewrites the record and the index page, without the deleted bundles
 	}
-	defer reports.RemoveEmpty(r.Dir())
-	return reports.RemoveFiles(r.Dir(), slices.Concat(suiteFiles, []string{IndexHTML, runFile})...)
+	defer disk.RemoveEmpty(r.Dir())
+	return disk.RemoveFiles(r.Dir(), slices.Concat(suiteFiles, []string{IndexHTML, runFile})...)
 }

@@ -8,6 +8,7 @@ import (
 
 	"github.com/unibus/unibus/reports"
 	"github.com/unibus/unibus/reports/bundle"
+	"github.com/unibus/unibus/reports/internal/disk"
 )
 
 // This file prepares an output folder for resuming a run. The top level of that folder has a bundle, a directory of
@@ -36,7 +37,7 @@ func (r Run) Reopen() (pending []string, _ error) {
 		if err := r.moveUnlessFinal(dir); err != nil {
 			return nil, fmt.Errorf("resume %s: %w", name, err)
 		}
-		if !reports.Exists(dir) {
+		if !disk.Exists(dir) {
 			pending = append(pending, name)
 		}
 	}
@@ -66,7 +67,7 @@ func (r *Run) moveToTop() error {
 
 // moveUnlessFinal moves the bundle in dir away, unless its verdict is final.
 func (r Run) moveUnlessFinal(dir string) error {
-	if !reports.Exists(dir) {
+	if !disk.Exists(dir) {
 		return nil
 	}
 	if !bundle.IsSealed(dir) { // killed before it was sealed
@@ -93,7 +94,7 @@ func finalProof(dir string) (reports.Proof, error) {
 	if err != nil {
 		return reports.Proof{}, err
 	}
-	if err := reports.RemovePartial(dir); err != nil {
+	if err := disk.RemovePartial(dir); err != nil {
 		return reports.Proof{}, err
 	}
 	return sealed.Finish()
@@ -102,7 +103,7 @@ func finalProof(dir string) (reports.Proof, error) {
 // keepAttempt moves an unfinished attempt into the run's folder, under an unused name.
 func (r Run) keepAttempt(dir string) error {
 	for n := 1; ; n++ {
-		if to := filepath.Join(r.Dir(), fmt.Sprint(filepath.Base(dir), unfinishedInfix, n)); !reports.Exists(to) {
+		if to := filepath.Join(r.Dir(), fmt.Sprint(filepath.Base(dir), unfinishedInfix, n)); !disk.Exists(to) {
 			return os.Rename(dir, to)
 		}
 	}

@@ -17,6 +17,7 @@ import (
 
 	"github.com/unibus/unibus/reports"
 	"github.com/unibus/unibus/reports/history"
+	"github.com/unibus/unibus/reports/internal/disk"
 	"github.com/unibus/unibus/reports/internal/refusal"
 	"github.com/unibus/unibus/reports/text"
 )
@@ -171,7 +172,7 @@ func logSource(name string) string {
 }
 
 func readLog(dir, name string, limit int64) (text string, cut bool, err error) {
-	f, err := reports.OpenIn(dir, name)
+	f, err := disk.OpenIn(dir, name)
 	if err != nil {
 		return "", false, fmt.Errorf("read %s: %w", name, err)
 	}

@@ -17,6 +17,7 @@ import (
 	"github.com/unibus/unibus/reports"
 	"github.com/unibus/unibus/reports/bundle"
 	"github.com/unibus/unibus/reports/check"
+	"github.com/unibus/unibus/reports/internal/disk"
 	"github.com/unibus/unibus/reports/render"
 	"github.com/unibus/unibus/reports/text"
 )
@@ -229,7 +230,7 @@ func compareDrawn(j *judgement, v *Result) error {
 	dir := j.sealed.Dir()
 	junit, err1 := render.JUnitXML(j.proof)
 	html, err2 := j.sealed.Report(j.proof)
-	drawn, err3 := reports.ReadSmall(dir, bundle.ReportFile)
+	drawn, err3 := disk.ReadSmall(dir, bundle.ReportFile)
 	if err := errors.Join(err1, err2, err3); err != nil {
 		return err
 	}
@@ -242,7 +243,7 @@ func compareDrawn(j *judgement, v *Result) error {
 }
 
 func sameFile(dir, name string, want []byte) error {
-	f, err := reports.ReadSmall(dir, name)
+	f, err := disk.ReadSmall(dir, name)
 	if err != nil {
 		return err
 	}

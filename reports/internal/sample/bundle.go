@@ -12,6 +12,7 @@ import (
 	"github.com/unibus/unibus/reports"
 	"github.com/unibus/unibus/reports/bundle"
 	"github.com/unibus/unibus/reports/history"
+	"github.com/unibus/unibus/reports/internal/disk"
 )
 
 // Seal writes a bundle up to the evidence.
@@ -79,7 +80,7 @@ func EditProof(dir string, edit func(p *reports.Proof)) error {
 		return err
 	}
 	edit(&p)
-	if err := reports.WriteJSON(filepath.Join(dir, bundle.ProofFile), p); err != nil {
+	if err := disk.WriteJSON(filepath.Join(dir, bundle.ProofFile), p); err != nil {
 		return err
 	}
 	return Rehash(dir)

@@ -1,4 +1,6 @@
-package reports
+// Package disk reads and writes the files of bundles and output folders. Such a folder may come from anyone, so reads
+// are bounded and follow no links. Writes are atomic, because a run can be killed at any moment.
+package disk
 
 import (
 	"encoding/json"
@@ -8,6 +10,8 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+
+	"github.com/unibus/unibus/reports"
 )
 
 // maxSmallFile limits the size of a file that is read whole, such as evidence.json, proof.json and MANIFEST.
@@ -28,7 +32,7 @@ func OpenIn(dir, name string) (*os.File, error) {
 		return nil, err
 	}
 	if !st.Mode().IsRegular() {
-		return nil, fmt.Errorf("%w: %s is not a plain file (%s)", ErrTampered, name, st.Mode().Type())
+		return nil, fmt.Errorf("%w: %s is not a plain file (%s)", reports.ErrTampered, name, st.Mode().Type())
 	}
 	return root.Open(filepath.FromSlash(name))
 }
@@ -37,7 +41,7 @@ func OpenIn(dir, name string) (*os.File, error) {
 func ReadSmall(dir, name string) (b []byte, err error) {
 	f, err := OpenIn(dir, name)
 	if errors.Is(err, fs.ErrNotExist) {
-		return nil, fmt.Errorf("%w: %s is missing", ErrIncomplete, name)
+		return nil, fmt.Errorf("%w: %s is missing", reports.ErrIncomplete, name)
 	}
 	if err != nil {
 		return nil, fmt.Errorf("read %s: %w", name, err)
@@ -48,7 +52,7 @@ func ReadSmall(dir, name string) (b []byte, err error) {
 		return nil, fmt.Errorf("read %s: %w", name, err)
 	}
 	if len(b) > maxSmallFile {
-		return nil, fmt.Errorf("%w: %s is larger than %d bytes", ErrTampered, name, maxSmallFile)
+		return nil, fmt.Errorf("%w: %s is larger than %d bytes", reports.ErrTampered, name, maxSmallFile)
 	}
 	return b, nil
 }
