@@ -9,13 +9,12 @@ import (
 	"github.com/unibus/unibus/reports"
 	"github.com/unibus/unibus/reports/bundle"
 	"github.com/unibus/unibus/reports/check"
-	"github.com/unibus/unibus/reports/internal/former"
 	"github.com/unibus/unibus/reports/verify"
 )
 
-// This file lets the gate, which decides from test results whether a build may be deployed, evaluate bundles and
-// policies from earlier releases. A bundle is the saved evidence of one scenario's run: its history, and its claims
-// with their verdicts. In earlier releases, scenarios and claims may have had other names.
+// This file lets the gate, which decides from test results whether a build may be deployed, evaluate bundles in the
+// formats unibus-proof/1 and unibus-proof/2. A bundle is the saved evidence of one scenario's run: its history, and its
+// claims with their verdicts.
 
 // judgeLegacy checks a bundle in an earlier format. Its history may lack what the current catalogue's claims need, so
 // the bundle's own claims decide. However, a forger could claim an old format to avoid the current claims. So a pass
@@ -134,48 +133,6 @@ func (g Gate) judgeByCatalogue(s *bundle.Sealed) (p reports.Proof, err error) {
 	p, err = s.JudgeBy(want.Claims)
 	p.Evidence.Family = want.Family
 	return p, err
-}
-
-// currentName returns the current name of a scenario or family that may have been renamed.
-func (g Gate) currentName(name string) string {
-	if g.CurrentName == nil {
-		return name
-	}
-	return g.CurrentName(name)
-}
-
-func (g Gate) currentNames(names []string) (current []string) {
-	for _, name := range names {
-		current = append(current, g.currentName(name))
-	}
-	return current
-}
-
-// renamedPolicy returns the policy with the current names of scenarios and families.
-func (g Gate) renamedPolicy() Policy {
-	p := g.Policy
-	p.Require = g.currentNames(p.Require)
-	p.AllowNotRun = g.currentNames(p.AllowNotRun)
-	p.Bounds = slices.Clone(p.Bounds)
-	p.requirements = slices.Clone(p.requirements)
-	for i, b := range p.Bounds {
-		p.Bounds[i].Scenario = g.currentName(b.Scenario)
-	}
-	for i, r := range p.requirements {
-		p.requirements[i].Scenario = g.currentName(r.Scenario)
-	}
-	return p
-}
-
-// claimIndex returns the index in p.Claims of the claim with this ID, or -1. It also matches the ID that the claim has
-// in another release.
-func claimIndex(p *reports.Proof, id string) int {
-	if i := slices.IndexFunc(p.Claims, func(r reports.ClaimResult) bool { return r.Claim.ID == id }); i >= 0 {
-		return i
-	}
-	return slices.IndexFunc(p.Claims, func(r reports.ClaimResult) bool {
-		return id != "" && r.Claim.FormerID == id || former.SameClaim(p.Evidence.Scenario, r.Claim.ID, id)
-	})
 }
 
 // exitsClaim is the ID of the claim that no server exited unexpectedly. Only runs that record exits have it.
