@@ -21,8 +21,8 @@ import (
 // from the digest could therefore change a result and make an honest bundle look forged. A test compares the
 // lists below with the import graph of package verify.
 
-//go:embed *.go check/*.go history/*.go internal/*/*.go
-//go:embed verify/*.go bundle/*.go render/*.go stats/*.go text/*.go render/assets
+//go:embed *.go bundle/*.go check/*.go history/*.go internal/*/*.go
+//go:embed render/*.go render/assets stats/*.go text/*.go verify/*.go
 var sources embed.FS
 
 // checkerModules lists the third-party modules that affect verdicts. Their source cannot be embedded, so the digest
@@ -38,8 +38,7 @@ func checkerFiles() map[string][]byte {
 	for folder, embedded := range folders {
 		// Embedded files can always be read.
 		_ = fs.WalkDir(embedded, ".", func(name string, d fs.DirEntry, _ error) error {
-			onlyForTests := strings.HasSuffix(name, "_test.go") || path.Dir(name) == "internal/sample"
-			if !d.IsDir() && !onlyForTests {
+			if !d.IsDir() && !strings.HasSuffix(name, "_test.go") {
 				files[path.Join(folder, name)], _ = embedded.ReadFile(name)
 			}
 			return nil

@@ -1,24 +1,3 @@
-// Package reports writes proof bundles, checks their claims, verifies them and renders their reports.
-//
-// A bundle is the folder of one run of one scenario. It holds everything that is needed to check the run again, on
-// another machine and without a cluster:
-//
-//	Create ─> history, snapshots, logs ─> Seal ─> Finish       the harness
-//	                                       │        └─> proof.json, report.html, junit.xml
-//	                                       └─> history, events, evidence.json, MANIFEST
-//	Verify                                                     anyone, at any time
-//
-// The package uses these terms:
-//
-//   - The history is the recording of a run's operations and faults. The evidence is the history and the other files
-//     that the run produced. Sealing lists their digests in the manifest, so that later changes show.
-//   - A claim is a property that a checker tests against the history. To judge a bundle is to check all its claims. The
-//     result is the [Proof]. A witness is an event that a checker cites for a failure.
-//   - A negative control is a claim that is expected to fail. A self-test corrupts a copy of the history to confirm
-//     that a checker notices.
-//   - An output folder holds the bundles of one or more runs (see [Run]), and a journal of every attempt at a scenario
-//     (see [Attempts]).
-//   - The gate (package gate) decides from the bundles whether a build may be deployed.
 package reports
 
 import (
@@ -201,7 +180,7 @@ type Proof struct {
 	// evidence.
 	EvidenceDigest string `json:"evidence_digest"`
 	// JudgedBy is the digest of the code that judged. Another version may word results differently and
-	// have other self-tests, so Verify then compares only verdicts.
+	// have other self-tests, so verification then compares only verdicts.
 	JudgedBy string `json:"judged_by"`
 }
 

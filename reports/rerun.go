@@ -6,9 +6,10 @@ import (
 	"github.com/unibus/unibus/reports/check"
 )
 
+// This file decides whether a scenario may be rerun. The rules are strict, so that a rerun cannot hide a bug.
+//
 // A stall is a period in which the test machine's CPU or disk did not respond in time. A timing claim that is missed
-// during a stall says nothing about the build, so it is inconclusive, and the scenario may be rerun once. This file
-// decides whether stalls are a proof's only problem. The rule is strict, so that a rerun cannot hide a bug.
+// during a stall says nothing about the build, so it is inconclusive, and the scenario may be rerun once.
 //
 // A Proof is the stored outcome of a run, with a result for each claim (a checked statement about the run). A
 // self-test plants an error in the history, which a checker must then detect.

@@ -22,7 +22,7 @@ import (
 // Bounds for bundles that may come from anyone.
 const (
 	maxFiles = 20_000
-	maxBytes = 8 << 30 // of all files that Verify hashes; real bundles have 1 to 100 MB
+	maxBytes = 8 << 30 // of all files that CheckFiles hashes; real bundles have 1 to 100 MB
 )
 
 // judgementFiles are written after the evidence is sealed. Everything else in a bundle is evidence.

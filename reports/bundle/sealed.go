@@ -76,7 +76,7 @@ func (s *Sealed) read() error {
 }
 
 // Finish judges the evidence and writes proof.json, report.html, junit.xml and the final manifest.
-// The digests of the evidence stay as they were sealed, so Verify detects a file that changed
+// The digests of the evidence stay as they were sealed, so verification detects a file that changed
 // meanwhile.
 func (s *Sealed) Finish() (reports.Proof, error) {
 	p, err := s.Judge()

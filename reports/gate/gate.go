@@ -232,7 +232,7 @@ func (g Gate) verify(dir string) (p *reports.Proof, manifest string, err error) 
 		return nil, "", fmt.Errorf("the bundle cannot be checked: %w", err)
 	}
 	want.Claims = g.Policy.withAcceptedCosts(want.Claims)
-	// Verify has just judged the history by the bundle's claims. They are usually those of the catalogue.
+	// Verification has just judged the history by the bundle's claims. They are usually those of the catalogue.
 	own := *v.Proof
 	if v.Recorded || !reflect.DeepEqual(ev.Claims, want.Claims) {
 		own, err = v.Sealed.JudgeBy(want.Claims)

@@ -2,7 +2,7 @@
 //
 // A bundle is the folder with the evidence of one scenario, and a claim is a property that is checked against that
 // evidence. The gate does not trust the verdicts in a bundle. It checks the evidence again, using the claims in its
-// catalogue of scenarios. Bundles in an earlier format are an exception: see legacy.go.
+// catalogue of scenarios. Bundles in an earlier format are an exception: see proof_v1_v2.go.
 //
 // An output folder can hold several runs. [Gate.Choose] selects one, called the judged run, which must satisfy the
 // policy by itself. Failures of the same binary in other attempts can still block the deployment, so that rerunning a

@@ -16,7 +16,7 @@ import "time"
 //
 // Each tolerance is tested with one history just inside it and one just outside, in
 // tolerances_test.go of package check or model. A new value changes the verdicts of stored bundles,
-// so it needs a row in reports/revisions.go.
+// so it needs a row in reports/internal/judge/revisions.go.
 
 const (
 	second      = int64(time.Second)

@@ -95,7 +95,8 @@ const conductDir = "../../../../reports/internal/conduct/"
 
 // TestEachFixHasAnExample lets no advice in that TestEachFixTurnsItsExampleGreen does not try.
 func TestEachFixHasAnExample(t *testing.T) {
-	fixes := slices.Concat(declared(t, conductDir+"fixes.go", "fix"), declared(t, "../../../../reports/advice.go", "appAdvice"))
+	fixes := slices.Concat(declared(t, conductDir+"fixes.go", "fix"),
+		declared(t, "../../../../reports/diagnosis.go", "appAdvice"))
 	rest := strings.Join(fixes, "\n")
 	for _, r := range remedies {
 		if !slices.ContainsFunc(fixes, r.pattern().MatchString) {
