@@ -15,6 +15,8 @@ import (
 	"github.com/unibus/unibus/sut/cluster/observe"
 )
 
+const controlDocument = "../../docs/control-api.md"
+
 // firstCells returns the code in the first cell of each table row of a manual page, if it matches pattern.
 func firstCells(t *testing.T, page, pattern string) (cells []string) {
 	t.Helper()

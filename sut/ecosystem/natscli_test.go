@@ -20,8 +20,6 @@ import (
 )
 
 // controlDocument describes the control API, with a table row for each endpoint.
-const controlDocument = "../../docs/control-api.md"
-
 var endpointRow = regexp.MustCompile("(?m)^[|] `([a-z]+[.][a-z]+)` [|]")
 
 // afterBuild waits for the cluster, which the build of the nats command may have starved.
