@@ -19,10 +19,10 @@ import (
 )
 
 const (
-	// Longest times without a success, in seconds.
-	coreGap       = 6.0  // core NATS clients need another node only
-	nodeLostGap   = 15.0 // consumers of the lost node need an election too
-	leaderLostGap = 30.0
+	// Longest times without a success.
+	coreGap       = 6 * time.Second  // core NATS clients need another node only
+	nodeLostGap   = 15 * time.Second // consumers of the lost node need an election too
+	leaderLostGap = 30 * time.Second
 
 	// dataplaneStranded is how many seconds at the end of a window a client may be without a success.
 	dataplaneStranded = 5
@@ -45,13 +45,13 @@ func dataplaneFailovers() []engine.Scenario {
 }
 
 // fastGaps returns the bounds of a build with fast failover. Core NATS clients wait for no election.
-type fastGaps func(r *engine.Run) (core, jetstream float64)
+type fastGaps func(r *engine.Run) (core, jetstream time.Duration)
 
-func gapsOfKill(*engine.Run) (core, jetstream float64) {
+func gapsOfKill(*engine.Run) (core, jetstream time.Duration) {
 	return catalogue.FastKillGap, catalogue.FastKillGap
 }
 
-func gapsOfFreeze(r *engine.Run) (core, jetstream float64) {
+func gapsOfFreeze(r *engine.Run) (core, jetstream time.Duration) {
 	return catalogue.FastSilenceGap, catalogue.AdjustForFailover(r, catalogue.FastSilenceGap)
 }
 
@@ -127,13 +127,14 @@ func failingOverQuickly(p *engine.Plan, clients []workload.Workload) []workload.
 }
 
 // failoverClaims are about all clients, and about those that were connected to the lost node.
-func failoverClaims(r *engine.Run, p catalogue.FaultPhase, fast fastGaps, usualGap float64) []reports.Claim {
+func failoverClaims(r *engine.Run, p catalogue.FaultPhase, fast fastGaps, usualGap time.Duration) []reports.Claim {
 	fastCore, fastGap := fast(r)
 	maxGap, maxCore, maxMoved := catalogue.LimitForBuild(r, fastGap, usualGap),
 		catalogue.LimitForBuild(r, fastCore, coreGap), catalogue.LimitForBuild(r, fastGap, leaderLostGap)
 	core, jetstream := clientsOn(r, p.Name)
-	gaps := func(id, text string, maxGap float64, clients []string) reports.Claim {
-		c := check.ClientGaps{Window: p.Window(), Clients: clients, MaxGapSeconds: maxGap, EndSeconds: dataplaneStranded}
+	gaps := func(id, text string, maxGap time.Duration, clients []string) reports.Claim {
+		c := check.ClientGaps{Window: p.Window(), Clients: clients, MaxGapSeconds: catalogue.Seconds(maxGap),
+			EndSeconds: dataplaneStranded}
 		if len(clients) == 0 { // an empty list means all clients; the claim must be inconclusive instead
 			c.Clients = []string{"no client was connected"}
 		}
@@ -144,14 +145,15 @@ func failoverClaims(r *engine.Run, p catalogue.FaultPhase, fast fastGaps, usualG
 	for _, kind := range allClients {
 		prefixes = append(prefixes, clientKinds[kind]...)
 	}
-	all := check.ClientGaps{Window: p.Window(), MaxGapSeconds: maxGap, EndSeconds: dataplaneStranded,
+	all := check.ClientGaps{Window: p.Window(), MaxGapSeconds: catalogue.Seconds(maxGap),
+		EndSeconds: dataplaneStranded,
 		MinClients: len(prefixes) * eachKind, Clients: prefixes, Classes: clientKinds}
 	return []reports.Claim{
-		engine.Claim(p.Name+"-served", fmt.Sprintf("Every client is served again within %g s.", maxGap), all),
+		engine.Claim(p.Name+"-served", fmt.Sprintf("Every client is served again within %g s.", all.MaxGapSeconds), all),
 		gaps("-core-moved", fmt.Sprintf("Core NATS clients of the lost node (%s) fail over to another node within %g s.",
-			strings.Join(core, ", "), maxCore), maxCore, core),
+			strings.Join(core, ", "), catalogue.Seconds(maxCore)), maxCore, core),
 		gaps("-jetstream-moved", fmt.Sprintf("JetStream clients of the lost node (%s) fail over to another node within %g s.",
-			strings.Join(jetstream, ", "), maxMoved), maxMoved, jetstream),
+			strings.Join(jetstream, ", "), catalogue.Seconds(maxMoved)), maxMoved, jetstream),
 	}
 }
 

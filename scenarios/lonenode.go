@@ -137,16 +137,18 @@ func loneNodeClaims(r *engine.Run, node, second string) []reports.Claim {
 		refusesWrites("no-ack-after-run", "When restarted alone, the node acknowledges no write.", ran),
 		engine.Claim("writes-return", "Once a second node is up, writes to the stream succeed again.",
 			check.Availability{Window: engine.Window("ran-second", "ran-third"), Targets: []string{traffic.OrdersStream},
-				WithinSeconds: catalogue.LimitForBuild(r, catalogue.FastWriteRecovery, catalogue.MaxWriteRecovery), MinOK: 10}),
+				WithinSeconds: catalogue.LimitForBuild(r, catalogue.FastWriteRecovery, catalogue.MaxWriteRecovery).Seconds(),
+				MinOK:         10}),
 		engine.Claim("two-ready", "Once a second node is up, both nodes report ready.",
 			check.HealthCheck{Probe: "ready", Nodes: []string{node, second}, Window: engine.Window("ran-second", "ran-third"),
 				Want: check.WantEnds200, MinHz: catalogue.MinPollHz}),
 		catalogue.NeverReady("never-ready-left", "Within 5 s of losing its peers, the node stops reporting ready.",
-			check.HealthCheck{Nodes: []string{node}, Window: left, GraceSeconds: catalogue.QuorumGraceSeconds,
+			check.HealthCheck{Nodes: []string{node}, Window: left, GraceSeconds: catalogue.QuorumGrace.Seconds(),
 				ReasonContains: catalogue.NoQuorumReasons}),
 		engine.Claim("out-of-rotation", "Within 5 s of losing its peers, the node fails the health check for load balancers.",
-			check.HealthCheck{Probe: "traffic", Nodes: []string{node}, Window: left, GraceSeconds: catalogue.QuorumGraceSeconds,
-				Want: check.WantNever200, MinHz: catalogue.MinPollHz}),
+			check.HealthCheck{Probe: "traffic", Nodes: []string{node}, Window: left,
+				GraceSeconds: catalogue.QuorumGrace.Seconds(),
+				Want:         check.WantNever200, MinHz: catalogue.MinPollHz}),
 		alive("live-left", left),
 		refusesWrites("no-ack-left", "After losing its peers, the node acknowledges no new write.", left),
 		traffic.StreamIntact(100), engine.Converged(r),
@@ -162,7 +164,7 @@ func loneNodeClaims(r *engine.Run, node, second string) []reports.Claim {
 // instead of silence.
 func refusesWrites(id, text string, w check.Window) reports.Claim {
 	return engine.Claim(id, text+" Clients get errors.",
-		check.NoAck{Window: w, MinAttempts: 30, MaxSilenceSeconds: catalogue.MaxResponseWait})
+		check.NoAck{Window: w, MinAttempts: 30, MaxSilenceSeconds: catalogue.MaxResponseWait.Seconds()})
 }
 
 // LoneLeader kills the two nodes that do not lead the meta group.
@@ -188,7 +190,7 @@ func LoneLeader() engine.Scenario {
 			return []reports.Claim{
 				catalogue.NeverReady("never-ready-alone", "Within 5 s of losing its peers, the meta leader stops reporting ready.",
 					check.HealthCheck{Nodes: cluster.Names(r.Chosen["survivor"]), Window: left,
-						GraceSeconds: catalogue.QuorumGraceSeconds, ReasonContains: reason}),
+						GraceSeconds: catalogue.QuorumGrace.Seconds(), ReasonContains: reason}),
 				refusesWrites("no-ack-left", "No new write is acknowledged without a quorum.", left),
 				traffic.StreamIntact(80), engine.Converged(r), engine.ReplicasAgree(traffic.OrdersReplicas),
 				engine.FaultsInForce(r),
@@ -242,7 +244,7 @@ func frozenPeers() engine.Scenario {
 			return append(traffic.SettingsClaims(r),
 				catalogue.NeverReady("never-ready-alone", "Within 5 s of losing its peers, the meta leader stops reporting ready.",
 					check.HealthCheck{Nodes: cluster.Names(r.Chosen["survivor"]), Window: left,
-						GraceSeconds: catalogue.QuorumGraceSeconds}),
+						GraceSeconds: catalogue.QuorumGrace.Seconds()}),
 				engine.Claim("no-ack-left", "No new write is acknowledged without a quorum.",
 					check.NoAck{Window: left, MinAttempts: 3}),
 				engine.Converged(r), engine.ReplicasAgree(traffic.SettingsReplicas), engine.FaultsInForce(r),

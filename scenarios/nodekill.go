@@ -1,6 +1,8 @@
 package scenarios
 
 import (
+	"time"
+
 	"github.com/unibus/unibus/faults"
 	"github.com/unibus/unibus/reports"
 	"github.com/unibus/unibus/reports/check"
@@ -14,11 +16,11 @@ import (
 const (
 	patientKills = 3 // kills that wait until the cluster has converged
 	hastyKills   = 3 // kills that do not: they hit catch-up, where published bugs were found
-	// killGap is in seconds. A split vote repeats an election of up to 9 s.
-	killGap = 25
+	// killGap is the longest write gap. A split vote repeats an election of up to 9 s.
+	killGap = 25 * time.Second
 	// fastHastyGap is the same with fast failover. After a hasty kill the quorum needs a node that must
 	// first sync every entry that it has missed.
-	fastHastyGap = 10
+	fastHastyGap = 10 * time.Second
 )
 
 // nodeKill kills leaders and followers in turn.
@@ -48,7 +50,7 @@ func nodeKill() engine.Scenario {
 		},
 		Claims: func(r *engine.Run) []reports.Claim {
 			kills := engine.Window("kills", "kills-end")
-			cs := traffic.StandardClaims(r, 300, 200,
+			cs := traffic.StandardClaims(r, traffic.Minimum{Acked: 300, KVOps: 200},
 				check.Preconditions{MinOps: 800, MinBefore: 100, MinDuring: 100, MinAfter: 20})
 			cs = append(append(cs, engine.ConsumersAgree(traffic.JobsConsumer)), killGaps(r, kills)...)
 			cs = append(cs, catalogue.WritersRecover(kills), traffic.NoFalseReady())
@@ -60,12 +62,15 @@ func nodeKill() engine.Scenario {
 // killGaps bounds a fast failover apart from the catch-up that follows a hasty kill.
 func killGaps(r *engine.Run, kills check.Window) []reports.Claim {
 	if !r.FastFailover() {
-		return []reports.Claim{catalogue.WritesContinue("write-gap", kills, killGap, 100)}
+		return []reports.Claim{catalogue.WritesContinue("write-gap",
+			catalogue.Writes{Window: kills, MaxGap: killGap, MinAcked: 100})}
 	}
 	patient := engine.Window(kills.From, catalogue.KillLabel(patientKills-1)+"-end")
 	return []reports.Claim{
-		catalogue.WritesContinue("write-gap", patient, catalogue.FastKillGap, 20),
-		catalogue.WritesContinue("write-gap-with-catch-up", kills, fastHastyGap, 100),
+		catalogue.WritesContinue("write-gap",
+			catalogue.Writes{Window: patient, MaxGap: catalogue.FastKillGap, MinAcked: 20}),
+		catalogue.WritesContinue("write-gap-with-catch-up",
+			catalogue.Writes{Window: kills, MaxGap: fastHastyGap, MinAcked: 100}),
 	}
 }
 

@@ -39,7 +39,7 @@ func quorumLoss() engine.Scenario {
 			for i, pair := range pairs {
 				cs = append(cs, lostPairClaims(r, i+1, pair)...)
 			}
-			return append(append(cs, traffic.NoFalseReady()), traffic.StandardClaims(r, 200, 100,
+			return append(append(cs, traffic.NoFalseReady()), traffic.StandardClaims(r, traffic.Minimum{Acked: 200, KVOps: 100},
 				check.Preconditions{MinOps: 500, MinBefore: 100, MinDuring: 100, MinAfter: 20})...)
 		},
 	}
@@ -76,11 +76,12 @@ func lostPairClaims(r *engine.Run, n int, pair [2]cluster.NodeID) []reports.Clai
 				pair[1]), lost),
 		catalogue.NeverReady(fmt.Sprintf("survivor-not-ready-%d", n), survivor+" stops reporting ready within 5 s of "+
 			"losing its peers.",
-			check.HealthCheck{Nodes: []string{survivor}, Window: lost, GraceSeconds: catalogue.QuorumGraceSeconds,
+			check.HealthCheck{Nodes: []string{survivor}, Window: lost, GraceSeconds: catalogue.QuorumGrace.Seconds(),
 				ReasonContains: reason}),
 		engine.Claim(fmt.Sprintf("writes-return-%d", n), fmt.Sprintf("Once %s is back, writes to the stream succeed again.",
 			pair[0]),
 			check.Availability{Window: engine.Window(firstMark(n), secondMark(n)), Targets: []string{traffic.OrdersStream},
-				WithinSeconds: catalogue.LimitForBuild(r, catalogue.FastWriteRecovery, catalogue.MaxWriteRecovery), MinOK: 10}),
+				WithinSeconds: catalogue.LimitForBuild(r, catalogue.FastWriteRecovery, catalogue.MaxWriteRecovery).Seconds(),
+				MinOK:         10}),
 	}
 }

@@ -43,7 +43,7 @@ func randomFaults() engine.Scenario {
 				engine.MoreOps(traffic.OpsBefore))...)
 		},
 		Claims: func(r *engine.Run) []reports.Claim {
-			return append(traffic.StandardClaims(r, 100, 60,
+			return append(traffic.StandardClaims(r, traffic.Minimum{Acked: 100, KVOps: 60},
 				check.Preconditions{MinOps: 400, MinBefore: 100, MinDuring: 5, MinAfter: 20}), traffic.NoFalseReady())
 		},
 	}

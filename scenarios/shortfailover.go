@@ -1,6 +1,8 @@
 package scenarios
 
 import (
+	"time"
+
 	"github.com/unibus/unibus/faults"
 	"github.com/unibus/unibus/reports"
 	"github.com/unibus/unibus/scenarios/engine"
@@ -9,14 +11,14 @@ import (
 	"github.com/unibus/unibus/sut/cluster"
 )
 
-// shortFailoverGap is the longest allowed write gap, in seconds. It is below [failover.DefaultTimeout], so a daemon
+// shortFailoverGap is the longest allowed write gap. It is below [failover.DefaultTimeout], so a daemon
 // that waits for the default timeout cannot meet it.
-const shortFailoverGap = 2.7
+const shortFailoverGap = 2700 * time.Millisecond
 
 // shortFailover returns the dataplane-pause scenario with the shortest --failover-after. Its limits are fixed
 // instead of being derived from the timeout that the daemon reports, so it fails if the flag has no effect.
 func shortFailover() engine.Scenario {
-	s := dataplaneFailover("pause", "freezes", faults.Pause(), func(*engine.Run) (core, jetstream float64) {
+	s := dataplaneFailover("pause", "freezes", faults.Pause(), func(*engine.Run) (core, jetstream time.Duration) {
 		return catalogue.FastSilenceGap, catalogue.FastSilenceGap
 	})
 	s.Name, s.Family = "short-failover", "short-failover"
@@ -27,7 +29,8 @@ func shortFailover() engine.Scenario {
 	claims := s.Claims
 	frozen := engine.Window("pause-leader", "pause-leader-end")
 	s.Claims = func(r *engine.Run) []reports.Claim {
-		return append(claims(r), catalogue.WritesContinue("write-gap", frozen, shortFailoverGap, 20))
+		return append(claims(r), catalogue.WritesContinue("write-gap",
+			catalogue.Writes{Window: frozen, MaxGap: shortFailoverGap, MinAcked: 20}))
 	}
 	return s
 }

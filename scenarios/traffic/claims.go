@@ -74,10 +74,17 @@ func WriterClaims(r *engine.Run, acked, kvOps int, enough check.Preconditions) [
 	return append(cs, SettingsClaims(r)...)
 }
 
+// Minimum is how many operations must have succeeded for [StandardClaims] to be conclusive. It keeps a run with idle
+// clients from passing.
+type Minimum struct {
+	Acked int // acknowledged publishes to OrdersStream
+	KVOps int // operations on OrdersBucket
+}
+
 // StandardClaims are [WriterClaims], and claims about the consumers, the work queue and the
 // conditional publishes of [Standard].
-func StandardClaims(r *engine.Run, acked, kvOps int, enough check.Preconditions) []reports.Claim {
-	return append(WriterClaims(r, acked, kvOps, enough), ConsumerClaims()...)
+func StandardClaims(r *engine.Run, least Minimum, enough check.Preconditions) []reports.Claim {
+	return append(WriterClaims(r, least.Acked, least.KVOps, enough), ConsumerClaims()...)
 }
 
 // ConsumerClaims are the part of [StandardClaims] that is not in [WriterClaims].

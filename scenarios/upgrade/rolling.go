@@ -12,8 +12,8 @@ import (
 )
 
 const (
-	// MaxGap is how long writes may fail during an upgrade, in seconds.
-	MaxGap = 30
+	// MaxGap is how long writes may fail during an upgrade.
+	MaxGap = 30 * time.Second
 	// MixedFor is how long a cluster has both builds, after it has converged.
 	MixedFor = 3 * time.Second
 	// Upgraded begins the names of the measurements of upgraded nodes. A number follows.

@@ -256,9 +256,9 @@ func kept(id, text, name string) reports.Claim {
 func (o RoundTrip) served(r *engine.Run, from, to, stream, bucket string) []reports.Claim {
 	return []reports.Claim{
 		engine.Claim("write-gap", fmt.Sprintf("Writes continue: the longest time without an acknowledged publish is below "+
-			"%d s.",
-			MaxGap), check.Availability{Window: engine.Window(from, to), Kinds: []string{string(history.Publish)},
-			Targets: []string{stream}, MaxGapSeconds: MaxGap, MinOK: 20}),
+			"%g s.", MaxGap.Seconds()),
+			check.Availability{Window: engine.Window(from, to), Kinds: []string{string(history.Publish)},
+				Targets: []string{stream}, MaxGapSeconds: MaxGap.Seconds(), MinOK: 20}),
 		traffic.Intact(stream, 100), traffic.Linearizable(r, bucket, 50), traffic.Durable(bucket),
 	}
 }

@@ -8,7 +8,6 @@ package catalogue
 
 import (
 	"fmt"
-	"math"
 	"slices"
 	"time"
 
@@ -23,16 +22,19 @@ import (
 	"github.com/unibus/unibus/scenarios/workload"
 )
 
-// Limits that many claims share. All but MinPollHz are in seconds.
+// Time limits that many claims share.
 const (
-	QuorumGraceSeconds = 5.0  // for a node to notice that it has lost its quorum
-	MaxWriteRecovery   = 30.0 // from regaining a quorum to the next write; allows an election or two
-	MaxResponseWait    = 8.0  // until a client gets a response, even if it is an error
-	strandedSeconds    = 10   // a client with no success this close to a window's end is stranded
-	MaxShortageGap     = 15   // longest write gap while a node is short of a resource
-	MaxMultiFaultGap   = 25   // longest write gap after consecutive faults; a split vote repeats an election of up to 9 s
-	MinPollHz          = 10.0 // minimum polls per second of a health endpoint
+	QuorumGrace      = 5 * time.Second  // for a node to notice that it has lost its quorum
+	MaxWriteRecovery = 30 * time.Second // from regaining a quorum to the next write; allows an election or two
+	MaxResponseWait  = 8 * time.Second  // until a client gets a response, even if it is an error
+	strandedAfter    = 10 * time.Second // a client with no success this close to a window's end is stranded
+	MaxShortageGap   = 15 * time.Second // longest write gap while a node is short of a resource
+	// MaxMultiFaultGap is the longest write gap after consecutive faults. A split vote repeats an election of up to 9 s.
+	MaxMultiFaultGap = 25 * time.Second
 )
+
+// MinPollHz is the minimum number of polls per second of a health endpoint.
+const MinPollHz = 10.0
 
 // CoreRate is the number of messages per second that each core NATS client sends.
 const CoreRate = 10
@@ -40,32 +42,35 @@ const CoreRate = 10
 // ChartHz is the health polling rate for scenarios in which only the report uses the polls.
 const ChartHz = 3
 
-// Limits for builds with fast failover, in seconds. For comparison, an election that waits for nats-server's
-// election timeout takes 4 to 9 s.
+// Limits for builds with fast failover. For comparison, an election that waits for nats-server's election timeout
+// takes 4 to 9 s.
 const (
-	FastKillGap = 3.0 // longest time without a success after a node is killed or stopped
+	// FastKillGap is the longest time without a success after a node is killed or stopped.
+	FastKillGap = 3 * time.Second
 	// FastSilenceGap is the limit after a node is frozen or cut off, with [failover.ShortTimeout]; see
 	// [AdjustForFailover].
-	FastSilenceGap    = 3.8
-	FastWriteRecovery = 10.0 // replaces MaxWriteRecovery; most of it allows for a daemon's start on a busy machine
+	FastSilenceGap = 3800 * time.Millisecond
+	// FastWriteRecovery replaces MaxWriteRecovery. Most of it allows for a daemon's start on a busy machine.
+	FastWriteRecovery = 10 * time.Second
 )
 
 // LimitForBuild returns fast if the run's build has fast failover, and usual otherwise.
-func LimitForBuild(r *engine.Run, fast, usual float64) float64 {
+func LimitForBuild(r *engine.Run, fast, usual time.Duration) time.Duration {
 	if r.FastFailover() {
 		return fast
 	}
 	return usual
 }
 
-// AdjustForFailover adjusts a limit in seconds, given for [failover.ShortTimeout], to the run's --failover-after
-// setting. That setting is how long a leader may be silent before it is replaced, so the limit grows by the same
-// amount.
-func AdjustForFailover(r *engine.Run, seconds float64) float64 {
-	// Add durations rather than floats, whose rounding errors would show when the limit is printed.
-	short := time.Duration(math.Round(seconds * float64(time.Second)))
-	return float64(short+r.FailoverAfter()-failover.ShortTimeout) / float64(time.Second)
+// AdjustForFailover adjusts a limit, given for [failover.ShortTimeout], to the run's --failover-after setting. That
+// setting is how long a leader may be silent before it is replaced, so the limit grows by the same amount.
+func AdjustForFailover(r *engine.Run, limit time.Duration) time.Duration {
+	return limit + r.FailoverAfter() - failover.ShortTimeout
 }
+
+// Seconds converts a limit that may have a fraction of a second into a checker's parameter. [time.Duration.Seconds]
+// rounds twice, which would show in the claim: it turns 1.14 s into 1.1400000000000001.
+func Seconds(limit time.Duration) float64 { return float64(limit) / float64(time.Second) }
 
 // UnderLoad is like [traffic.UnderLoad], but keeps the clients running until the claims have enough traffic to
 // check.
@@ -121,20 +126,27 @@ func (p FaultPhase) end() []engine.Step {
 	}
 }
 
-// WritesContinue claims that at least minOK publishes to the orders stream succeed in a window, with no gap longer than
-// maxGap seconds.
-func WritesContinue(id string, w check.Window, maxGap float64, minOK int) reports.Claim {
-	return engine.Claim(id, fmt.Sprintf("Writes continue: the longest time without an acknowledged publish is below %g s.",
-		maxGap),
-		check.Availability{Window: w, Kinds: []string{string(history.Publish)}, Targets: []string{traffic.OrdersStream},
-			MaxGapSeconds: maxGap, MinOK: minOK})
+// Writes is what [WritesContinue] demands of the publishes to the orders stream.
+type Writes struct {
+	Window   check.Window
+	MaxGap   time.Duration // the longest time without an acknowledged publish; 0 for no limit
+	MinAcked int           // with fewer acknowledged publishes, the claim is inconclusive
+}
+
+// WritesContinue claims that publishes to the orders stream keep succeeding during a window.
+func WritesContinue(id string, want Writes) reports.Claim {
+	maxGap := Seconds(want.MaxGap)
+	return engine.Claim(id,
+		fmt.Sprintf("Writes continue: the longest time without an acknowledged publish is below %g s.", maxGap),
+		check.Availability{Window: want.Window, Kinds: []string{string(history.Publish)},
+			Targets: []string{traffic.OrdersStream}, MaxGapSeconds: maxGap, MinOK: want.MinAcked})
 }
 
 // WritersRecover claims that every publisher and key-value client is served at the end of a window.
 func WritersRecover(w check.Window) reports.Claim {
 	return engine.Claim("no-client-stranded", "Every publisher and key-value client is served again.",
 		check.ClientGaps{Window: w, Clients: []string{"pub", "kv"}, MinClients: traffic.Publishers + traffic.KVClients,
-			EndSeconds: strandedSeconds})
+			EndSeconds: strandedAfter.Seconds()})
 }
 
 // NeverReady claims that c.Nodes never report ready during c.Window.

@@ -12,8 +12,8 @@ import (
 
 const (
 	grayFaultDuration = 20 * time.Second
-	grayMaxWriteGap   = 15 // the longest allowed pause in writes, in seconds
-	grayMinWrites     = 20 // acknowledged publishes in each phase
+	grayMaxWriteGap   = 15 * time.Second // the longest allowed pause in writes
+	grayMinWrites     = 20               // acknowledged publishes in each phase
 )
 
 // GrayScenario returns a gray failure scenario, in which a node is degraded but not down. It runs the phases in order
@@ -38,7 +38,8 @@ func GrayScenario(name, what string, needs cluster.Capability, phases ...FaultPh
 		Claims: func(r *engine.Run) []reports.Claim {
 			var cs []reports.Claim
 			for _, ph := range phases {
-				cs = append(cs, WritesContinue(ph.Name+"-write-gap", ph.Window(), grayMaxWriteGap, grayMinWrites),
+				cs = append(cs, WritesContinue(ph.Name+"-write-gap",
+					Writes{Window: ph.Window(), MaxGap: grayMaxWriteGap, MinAcked: grayMinWrites}),
 					leaderWatched(ph, grayFaultDuration))
 			}
 			// These minimums, and the operation counts before, during and after the faults, keep a run with too little

@@ -32,7 +32,7 @@ const (
 	agedMessages  = 40
 	agedTimeout   = 60 * time.Second
 	settleTimeout = 30 * time.Second
-	clockGap      = 15               // seconds; an election takes up to 10 s
+	clockGap      = 15 * time.Second // an election takes up to 10 s
 	clockWrongFor = 20 * time.Second // longer than clockGap
 	agedPrefix    = "aged-"
 )
@@ -199,7 +199,8 @@ func clockClaims(r *engine.Run, replicas ...string) []reports.Claim {
 	return []reports.Claim{
 		engine.Claim("days-intact", fmt.Sprintf("No acknowledged message in %s is lost.", daysStream),
 			check.StreamAccounting{Target: daysStream, MinAcked: agedMessages}),
-		catalogue.WritesContinue("write-gap", engine.Window("wrong", "wrong-end"), clockGap, 50),
+		catalogue.WritesContinue("write-gap",
+			catalogue.Writes{Window: engine.Window("wrong", "wrong-end"), MaxGap: clockGap, MinAcked: 50}),
 		traffic.StreamIntact(200), engine.Converged(r), engine.FaultsInForce(r),
 		engine.ReplicasAgree(append([]string{traffic.OrdersReplicas}, replicas...)...),
 		engine.EnoughTraffic(check.Preconditions{MinOps: 300, MinBefore: 100, MinDuring: 50, MinAfter: 20,

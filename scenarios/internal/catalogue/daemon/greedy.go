@@ -119,7 +119,8 @@ func greedyClaims(r *engine.Run) []reports.Claim {
 		engine.Claim("member-memory",
 			fmt.Sprintf("A user that never reads does not increase any node's memory use by more than %g MiB.", greedyMiB),
 			measured("greedy-memory", 3, check.AtMost("mib", greedyMiB))),
-		catalogue.WritesContinue("writes-go-on", window, catalogue.MaxShortageGap, traffic.OpsBetween),
+		catalogue.WritesContinue("writes-go-on",
+			catalogue.Writes{Window: window, MaxGap: catalogue.MaxShortageGap, MinAcked: traffic.OpsBetween}),
 		traffic.NoFalseReady(),
 	}, traffic.WriterClaims(r, 300, 100, check.Preconditions{MinOps: 1000, Marks: []string{"flood", "flood-end"}}))
 }

@@ -100,7 +100,7 @@ func userAddClaims(r *engine.Run) []reports.Claim {
 				MaxSilenceSeconds: addSilence, UnchangedAllowed: true}),
 		engine.Claim("adds-return", "Users can be added again when the quorum is back.",
 			check.Availability{Window: engine.Window("back", "logins"), Kinds: adds, Targets: users, MinOK: 10,
-				WithinSeconds: catalogue.MaxWriteRecovery}),
+				WithinSeconds: catalogue.MaxWriteRecovery.Seconds()}),
 		acl.WrongModel("wrong-model-no-access", "in which no user has access", check.CodeForbidden,
 			check.ACL{Users: []string{access.AddPrefix}, Window: engine.Window("logins", "")}, check.WrongNoLogins),
 		engine.ReplicasAgree(traffic.UsersReplicas), engine.Converged(r), engine.FaultsInForce(r),

@@ -28,9 +28,9 @@ const (
 	// diskReadyGrace is how long a node whose disk fails may still report that it is ready, in
 	// seconds.
 	diskReadyGrace = 8
-	// diskMaxWriteGap is the longest allowed write gap, in seconds. It covers the time until the failing node exits,
+	// diskMaxWriteGap is the longest allowed write gap. It covers the time until the failing node exits,
 	// and two elections of up to 9 s each, because the first vote may be split.
-	diskMaxWriteGap = 25
+	diskMaxWriteGap = 25 * time.Second
 	// diskMinWrites is the number of publishes that must succeed during a fault.
 	diskMinWrites  = 20
 	slowSyncDelay  = 250 * time.Millisecond
@@ -57,7 +57,8 @@ func diskFault(name, what string, fault faults.Constructor) engine.Scenario {
 		"once its disk does")
 	claims := s.Claims
 	s.Claims = func(r *engine.Run) []reports.Claim {
-		cs := append(claims(r), catalogue.WritesContinue("write-gap", phase.Window(), diskMaxWriteGap, diskMinWrites))
+		cs := append(claims(r), catalogue.WritesContinue("write-gap",
+			catalogue.Writes{Window: phase.Window(), MaxGap: diskMaxWriteGap, MinAcked: diskMinWrites}))
 		for _, id := range r.Chosen[name] {
 			cs = append(cs, catalogue.NeverReady("failing-node-not-ready",
 				string(id)+" stops reporting ready within 8 s of its disk fault.",
@@ -115,8 +116,9 @@ func almostFull(victims ...cluster.NodeID) faults.Fault {
 // quorumWrites claims that the remaining nodes accept writes during the phase. Its limit does not depend on
 // --failover-after, because a node that gives up closes its routes instead of going silent.
 func quorumWrites(r *engine.Run, phase catalogue.FaultPhase) reports.Claim {
-	return catalogue.WritesContinue("quorum-writes", phase.Window(),
-		catalogue.LimitForBuild(r, catalogue.FastSilenceGap, diskMaxWriteGap), diskMinWrites)
+	maxGap := catalogue.LimitForBuild(r, catalogue.FastSilenceGap, diskMaxWriteGap)
+	return catalogue.WritesContinue("quorum-writes",
+		catalogue.Writes{Window: phase.Window(), MaxGap: maxGap, MinAcked: diskMinWrites})
 }
 
 // slowDisk returns the scenario in which the leader's fsyncs are slow. It sets no limit on write gaps, because

@@ -53,7 +53,7 @@ func powerFailure() engine.Scenario {
 				slices.Concat(cut("all-lost", catalogue.KeepNoPages), cut("half-lost", catalogue.KeepHalfOfPages))...)
 		},
 		Claims: func(r *engine.Run) []reports.Claim {
-			return append(traffic.StandardClaims(r, 200, kvOps,
+			return append(traffic.StandardClaims(r, traffic.Minimum{Acked: 200, KVOps: kvOps},
 				check.Preconditions{MinOps: 400, MinBefore: 100, MinDuring: 1, MinAfter: 20}),
 				engine.ConsumersAgree(traffic.JobsConsumer))
 		},

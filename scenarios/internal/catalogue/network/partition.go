@@ -22,8 +22,8 @@ const (
 	// within 9 s.
 	leaderCutFor   = 20 * time.Second
 	followerCutFor = 10 * time.Second
-	partitionGap   = 15 // seconds that writes may pause; an election takes up to 10 s
-	partitionGrace = 5  // seconds for which a minority may still ack the operations in flight
+	partitionGap   = 15 * time.Second // how long writes may pause; an election takes up to 10 s
+	partitionGrace = 5                // seconds for which a minority may still ack the operations in flight
 )
 
 // minority says which nodes a partition leaves without a quorum.
@@ -117,7 +117,7 @@ func partition(name, what string, phases ...partitionPhase) engine.Scenario {
 			for _, ph := range phases {
 				cs = append(cs, ph.claims(r)...)
 			}
-			return append(cs, traffic.StandardClaims(r, 300, 40,
+			return append(cs, traffic.StandardClaims(r, traffic.Minimum{Acked: 300, KVOps: 40},
 				check.Preconditions{MinOps: 300 + 100*len(phases), MinBefore: 100, MinDuring: 100, MinAfter: 20})...)
 		},
 	}
@@ -127,12 +127,13 @@ func partition(name, what string, phases ...partitionPhase) engine.Scenario {
 // the minority neither reports ready nor acknowledges writes.
 func (p partitionPhase) claims(r *engine.Run) []reports.Claim {
 	var cs []reports.Claim
-	gap := float64(partitionGap)
+	gap := partitionGap
 	if p.minority != none { // a quorum agrees that the node is gone, so a build with fast failover gets a lower limit
 		gap = catalogue.LimitForBuild(r, catalogue.AdjustForFailover(r, catalogue.FastSilenceGap), gap)
 	}
 	if p.minority != all {
-		cs = append(cs, catalogue.WritesContinue(p.Name+"-majority-serves", p.Window(), gap, 20))
+		cs = append(cs, catalogue.WritesContinue(p.Name+"-majority-serves",
+			catalogue.Writes{Window: p.Window(), MaxGap: gap, MinAcked: 20}))
 	}
 	if p.minority == none {
 		return cs
@@ -140,7 +141,7 @@ func (p partitionPhase) claims(r *engine.Run) []reports.Claim {
 	nodes := cluster.Names(p.minority.nodes(r.Plan, r.Chosen[p.Name]))
 	return append(cs,
 		catalogue.NeverReady(p.Name+"-minority-not-ready", "Within 5 s of losing its quorum, a node stops reporting ready.",
-			check.HealthCheck{Nodes: nodes, Window: p.Window(), GraceSeconds: catalogue.QuorumGraceSeconds}),
+			check.HealthCheck{Nodes: nodes, Window: p.Window(), GraceSeconds: catalogue.QuorumGrace.Seconds()}),
 		engine.Claim(p.Name+"-minority-refuses", "Within 5 s of losing its quorum, a node stops acknowledging writes.",
 			check.NoAck{Window: p.Window(), GraceSeconds: partitionGrace, Nodes: nodes, MinAttempts: 5}))
 }

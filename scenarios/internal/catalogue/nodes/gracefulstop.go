@@ -2,6 +2,7 @@ package nodes
 
 import (
 	"fmt"
+	"time"
 
 	"github.com/unibus/unibus/faults"
 	"github.com/unibus/unibus/reports"
@@ -17,7 +18,7 @@ const (
 	eventClients = 6  // senders, and as many subscribers: two of each start at each node
 	eventRate    = 40 // per second and sender
 	eventPairs   = 300
-	stopGap      = 10
+	stopGap      = 10 * time.Second
 )
 
 // GracefulStop stops each node as an operator does before maintenance.
@@ -49,9 +50,10 @@ func GracefulStop() engine.Scenario {
 				engine.EnoughTraffic(check.Preconditions{MinOps: 500, MinBefore: 100, MinDuring: 50, MinAfter: 20,
 					Drained: []string{traffic.OrdersStream}}),
 			}
+			maxGap := catalogue.LimitForBuild(r, catalogue.FastKillGap, stopGap)
 			for _, ph := range phases {
-				cs = append(cs, catalogue.WritesContinue(ph.Name+"-write-gap", ph.Window(),
-					catalogue.LimitForBuild(r, catalogue.FastKillGap, stopGap), 20),
+				cs = append(cs, catalogue.WritesContinue(ph.Name+"-write-gap",
+					catalogue.Writes{Window: ph.Window(), MaxGap: maxGap, MinAcked: 20}),
 					engine.Claim(ph.Name+"-core-delivered", fmt.Sprintf("During %s, every core NATS message that a server accepted "+
 						"reaches every subscriber that stays connected.", ph.Name),
 						check.CoreDelivered{Window: ph.Window(), Target: workload.EventSubject, MinPairs: eventPairs,

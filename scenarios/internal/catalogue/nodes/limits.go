@@ -45,9 +45,10 @@ func limit(name, what string, fault faults.Constructor, needs cluster.Capability
 		Claims: func(r *engine.Run) []reports.Claim {
 			var cs []reports.Claim
 			for _, ph := range phases {
-				cs = append(cs, catalogue.WritesContinue(ph.Name+"-write-gap", ph.Window(), catalogue.MaxShortageGap, 20))
+				cs = append(cs, catalogue.WritesContinue(ph.Name+"-write-gap",
+					catalogue.Writes{Window: ph.Window(), MaxGap: catalogue.MaxShortageGap, MinAcked: 20}))
 			}
-			return append(append(cs, traffic.NoFalseReady()), traffic.StandardClaims(r, 200, 60,
+			return append(append(cs, traffic.NoFalseReady()), traffic.StandardClaims(r, traffic.Minimum{Acked: 200, KVOps: 60},
 				check.Preconditions{MinOps: 400, MinBefore: 100, MinDuring: 20, MinAfter: 20})...)
 		},
 	}

@@ -135,9 +135,11 @@ func (f faultSequence) scenario() engine.Scenario {
 		Steps: f.steps,
 		Claims: func(r *engine.Run) []reports.Claim {
 			w := engine.Window("faults", "faults-end")
-			return append(traffic.StandardClaims(r, 200, 100,
+			return append(traffic.StandardClaims(r, traffic.Minimum{Acked: 200, KVOps: 100},
 				check.Preconditions{MinOps: 400, MinBefore: 100, MinDuring: 20, MinAfter: 20}),
-				catalogue.WritesContinue("write-gap", w, catalogue.MaxMultiFaultGap, 50), catalogue.WritersRecover(w),
+				catalogue.WritesContinue("write-gap",
+					catalogue.Writes{Window: w, MaxGap: catalogue.MaxMultiFaultGap, MinAcked: 50}),
+				catalogue.WritersRecover(w),
 				traffic.NoFalseReady())
 		},
 	}

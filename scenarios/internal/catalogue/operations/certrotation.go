@@ -2,6 +2,7 @@ package operations
 
 import (
 	"fmt"
+	"time"
 
 	"github.com/unibus/unibus/reports"
 	"github.com/unibus/unibus/reports/check"
@@ -13,10 +14,10 @@ import (
 	"github.com/unibus/unibus/sut/cluster"
 )
 
-// Longest times without an acknowledged publish, in seconds.
+// Longest times without an acknowledged publish.
 const (
-	rotateGap  = 10 // while certificates change
-	restartGap = 30 // while every node restarts
+	rotateGap  = 10 * time.Second // while certificates change
+	restartGap = 30 * time.Second // while every node restarts
 )
 
 // CertRotation replaces all certificates, then both authorities. At the end every node restarts, so
@@ -113,8 +114,9 @@ func rotationClaims(r *engine.Run) []reports.Claim {
 			check.Measured{Names: []string{"reconnected-"}, Min: len(rounds),
 				Needs:  []check.Bound{check.AtLeast("clients", traffic.Publishers)},
 				Bounds: []check.Bound{check.Exactly("stranded", 0)}}),
-		catalogue.WritesContinue("write-gap", rotated, rotateGap, 100),
-		catalogue.WritesContinue("write-gap-restarts", restarted, restartGap, 50),
+		catalogue.WritesContinue("write-gap", catalogue.Writes{Window: rotated, MaxGap: rotateGap, MinAcked: 100}),
+		catalogue.WritesContinue("write-gap-restarts",
+			catalogue.Writes{Window: restarted, MaxGap: restartGap, MinAcked: 50}),
 		catalogue.WritersRecover(engine.Window("rotate", "restarted")),
 		traffic.NoFalseReady(),
 	}

@@ -69,7 +69,7 @@ func Recovery() engine.Scenario {
 					check.Exactly("exit", 0)),
 				engine.Claim("serves-alone", "The surviving node accepts writes before the new nodes join.",
 					check.Availability{Window: engine.Window(alone, grows), Targets: []string{traffic.OrdersStream},
-						WithinSeconds: catalogue.MaxWriteRecovery, MinOK: 10}),
+						WithinSeconds: catalogue.MaxWriteRecovery.Seconds(), MinOK: 10}),
 				traffic.StreamIntact(200), traffic.KVLinearizable(r, 100), traffic.KVDurable(), engine.Converged(r),
 				engine.ReplicasAgree(traffic.OrdersReplicas, traffic.BucketReplicas), engine.FaultsInForce(r),
 				engine.EnoughTraffic(check.Preconditions{MinOps: 300, MinBefore: 100, MinDuring: 20, MinAfter: 20,

@@ -25,7 +25,7 @@ const (
 	newNode      = cluster.NodeID("n4")
 	moveLimit    = time.Minute      // until the streams begin to move to the new node
 	membersLimit = 30 * time.Second // until all nodes know who the members are
-	replaceGap   = 25               // seconds; a kill and several moves of leaders, see killGap
+	replaceGap   = 25 * time.Second // a kill and several moves of leaders
 
 	nodeReplaced = "node replace"
 	membersKnown = "members"
@@ -73,7 +73,7 @@ func Replacement() engine.Scenario {
 		},
 		Claims: func(r *engine.Run) []reports.Claim {
 			replaces := engine.Window("replaces", "replaced")
-			return append(traffic.StandardClaims(r, 300, 200,
+			return append(traffic.StandardClaims(r, traffic.Minimum{Acked: 300, KVOps: 200},
 				check.Preconditions{MinOps: 500, MinBefore: 100, MinDuring: 50, MinAfter: 20}),
 				engine.Claim("replaced", "'membershipd node replace' succeeds, even though a node is killed while it runs.",
 					check.Measured{Names: []string{nodeReplaced}, Min: 1, Bounds: []check.Bound{check.Exactly("exit", 0)}}),
@@ -81,7 +81,9 @@ func Replacement() engine.Scenario {
 					"Afterwards every node reports a cluster of three with a quorum of two, and no Raft group lists the removed node.",
 					check.Measured{Names: []string{membersKnown}, Min: 3, Bounds: []check.Bound{
 						check.Exactly("size", 3), check.Exactly("need", 2), check.Exactly("removed", 0)}}),
-				catalogue.WritesContinue("write-gap", replaces, replaceGap, 100), catalogue.WritersRecover(replaces),
+				catalogue.WritesContinue("write-gap",
+					catalogue.Writes{Window: replaces, MaxGap: replaceGap, MinAcked: 100}),
+				catalogue.WritersRecover(replaces),
 				traffic.NoFalseReady())
 		},
 	}

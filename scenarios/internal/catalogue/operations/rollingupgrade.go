@@ -77,7 +77,8 @@ func upgradeClaims(r *engine.Run) []reports.Claim {
 		engine.NegativeControl("restarted-only",
 			"A node that was only restarted reports the new build. (Must fail: its binary was not replaced.)",
 			check.CodeStillSame, check.Measured{Names: []string{restartedOnly}, Same: wanted, Differ: changed}),
-		catalogue.WritesContinue("write-gap", w, upgrade.MaxGap, 100), catalogue.WritersRecover(w),
+		catalogue.WritesContinue("write-gap", catalogue.Writes{Window: w, MaxGap: upgrade.MaxGap, MinAcked: 100}),
+		catalogue.WritersRecover(w),
 		traffic.NoFalseReady(),
 	}
 	return append(cs, traffic.WriterClaims(r, 300, 200,

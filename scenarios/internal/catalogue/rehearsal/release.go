@@ -217,6 +217,6 @@ func upgradeClaims(r *engine.Run) []reports.Claim {
 		gap("upgrade-write-gap", "during the upgrade and the rollback", "upgrade", "upgraded", upgradeGap),
 		traffic.NoFalseReady(),
 	}
-	return append(cs, traffic.StandardClaims(r, 300, 200,
+	return append(cs, traffic.StandardClaims(r, traffic.Minimum{Acked: 300, KVOps: 200},
 		check.Preconditions{MinOps: 500, Marks: []string{"upgrade", "upgraded"}})...)
 }
