@@ -20,25 +20,46 @@ import (
 	"github.com/unibus/unibus/sut/cluster/observe"
 )
 
-const (
-	loneFor    = 20 * time.Second // nats-server up to 2.15.2 reports 200 again after 6.5 to 17.6 s
-	startedFor = 10 * time.Second // longer than an election timeout; a node that starts alone has led nothing
-	startLimit = 30 * time.Second // until a daemon answers for the first time
+// This file tests one node of three that runs without its peers. Such a node has no Raft quorum, so it must acknowledge
+// no write, and its health endpoints must say so. The claims call those endpoints probes:
+//
+//	"ready"    /healthz  a write can reach a quorum  must fail
+//	"traffic"  /readyz   for load balancers          must fail
+//	"live"     /livez    the process runs            must succeed, or a supervisor would restart the node in vain
+//
+// The steps record a history, in which a mark names a moment. The claims are checked against that history after the
+// run, each over the whole run or over the window between two marks. Their minimum counts (MinOps, MinHz and so on)
+// keep an idle run from passing: below them, a claim is inconclusive.
 
-	livenessTime = 10.0 // seconds of grace in a window without the mark of [untilLive]
+const (
+	// startedAloneFor is how long a node is watched after it starts without a quorum. It exceeds nats-server's election
+	// timeout of 4 to 9 s. No more is needed, because a node that has just started has no leadership to lose.
+	startedAloneFor = 10 * time.Second
+	// leftAloneFor is how long a node is watched after its peers are killed. It must expose a node that reports ready
+	// again later, as nats-server up to 2.15.2 does after 6.5 to 17.6 s.
+	leftAloneFor = 20 * time.Second
+	// peersFrozenFor is how long both peers are frozen. It outlasts the election timeout, and the 5 s that the node has
+	// to notice the loss of its quorum.
+	peersFrozenFor = 12 * time.Second
+
+	// firstResponseTimeout is how long the steps wait for a node that has just started to respond on /livez.
+	firstResponseTimeout = 30 * time.Second
+	// livenessGrace is the time at the beginning of a window in which /livez may fail, unless the history shows when
+	// the node first responded.
+	livenessGrace = 10 * time.Second
 )
 
-// loneNodes leave one node without its peers.
+// loneNodes returns the scenarios in which one node runs without its peers.
 func loneNodes() []engine.Scenario {
 	return []engine.Scenario{
 		loneNode("n1"), loneNode("n2"), loneNode("n3"), LoneLeader(), frozenPeers(), loneNodeControl(),
 	}
 }
 
-// loneNode has a node alone in three situations: on an empty store, after the cluster had run, and
-// after its peers were killed.
+// loneNode returns the scenario in which a node is alone three times: on the cluster's first start, on a restart of
+// the cluster, and after both peers are killed.
 func loneNode(id cluster.NodeID) engine.Scenario {
-	var peers []cluster.NodeID // in the order in which they start
+	var peers []cluster.NodeID // in the order in which they start; set by Steps, which runs before Claims
 	return engine.Scenario{
 		Name: "lone-node-" + string(id), Family: "lone-node", Only: cluster.Membershipd, Seconds: 75, Load: engine.Light,
 		Doc: fmt.Sprintf("%s runs without its peers, on its first start, after a cluster restart and after both peers are "+
@@ -47,127 +68,159 @@ func loneNode(id cluster.NodeID) engine.Scenario {
 		Steps: func(p *engine.Plan) []engine.Step {
 			peers = p.Others(id)
 			p.Rand.Shuffle(len(peers), func(i, j int) { peers[i], peers[j] = peers[j], peers[i] })
-			return loneNodeSteps(id, peers[0], peers[1])
+			return slices.Concat(
+				firstStartAlone(id, peers[0], peers[1]),
+				restartAlone(id, peers[0], peers[1]),
+				killPeers(faults.Nodes(peers...)),
+			)
 		},
-		Claims: func(r *engine.Run) []reports.Claim { return loneNodeClaims(r, string(id), string(peers[0])) },
+		Claims: func(r *engine.Run) []reports.Claim {
+			node, second := string(id), string(peers[0])
+			return slices.Concat(
+				firstStartAloneClaims(r, node, second),
+				restartAloneClaims(r, node, second),
+				peersKilledClaims(r, node),
+				loneNodeDataClaims(r),
+			)
+		},
 	}
 }
 
-func loneNodeSteps(id, second, third cluster.NodeID) []engine.Step {
-	type steps = []engine.Step
-	start := func(mark string, id cluster.NodeID, until engine.Step) steps {
-		return catalogue.WithStartTurn(engine.Mark(mark), engine.Start(0, id), until)
-	}
-	settings := &workload.Control{Clients: traffic.ControlClients, Keys: traffic.ControlKeys, Rate: 4}
+// firstStartAlone returns steps that start the nodes one by one with empty stores. The marks "empty-alone",
+// "empty-second" and "empty-third" precede the three starts.
+//
+// Three helpers recur in this file. waitfor.Evidence(mark) waits until the claims whose window ends at mark can be
+// decided. engine.Converge waits until all nodes are ready, and all replicas are current and identical.
+// catalogue.WithStartTurn makes its steps take turns with the node starts of other test clusters on this machine.
+func firstStartAlone(first, second, third cluster.NodeID) []engine.Step {
+	// No stream can be created yet, so the first clients write to membershipd's settings through its control API.
+	settingsClients := &workload.Control{Clients: traffic.ControlClients, Keys: traffic.ControlKeys, Rate: 4}
 	return slices.Concat(
-		steps{engine.Mark("empty-alone"), engine.Start(0, id), untilLive(id, "empty-alone")},
-		steps{engine.StartLoad(settings), engine.Hold("alone on an empty store", startedFor),
-			waitfor.Evidence("empty-second")},
-		start("empty-second", second, untilLive(second, "empty-second")),
-		steps{engine.Hold("two of three on empty stores", startedFor), waitfor.Evidence("empty-third")},
-		start("empty-third", third, engine.Converge("third node on empty stores")),
-		steps{engine.StartLoad(traffic.Orders()), engine.MoreOps(150), engine.MoreWrites(traffic.Settings, 1)},
-
-		steps{engine.StopAll(syscall.SIGTERM)},
-		start("ran-alone", id, untilLive(id, "ran-alone")),
-		steps{engine.Hold("alone after the cluster had run", startedFor), waitfor.Evidence("ran-second")},
-		catalogue.WithStartTurn(engine.Mark("ran-second"), engine.Start(0, second), waitfor.Evidence("ran-third"),
-			engine.Mark("ran-third"), engine.Start(0, third), engine.Converge("third node after the cluster had run")),
-
-		leftAlone(faults.Nodes(second, third)),
+		[]engine.Step{
+			engine.Mark("empty-alone"), startNode(first), markFirstResponse(first, "empty-alone"),
+			engine.StartLoad(settingsClients),
+			engine.Hold("alone on an empty store", startedAloneFor),
+			waitfor.Evidence("empty-second"),
+		},
+		catalogue.WithStartTurn(
+			engine.Mark("empty-second"), startNode(second), markFirstResponse(second, "empty-second")),
+		[]engine.Step{
+			engine.Hold("two of three on empty stores", startedAloneFor),
+			waitfor.Evidence("empty-third"),
+		},
+		catalogue.WithStartTurn(
+			engine.Mark("empty-third"), startNode(third), engine.Converge("third node on empty stores")),
+		// Add publishers, and store some messages and a setting for the restart to find.
+		[]engine.Step{engine.StartLoad(traffic.Orders()), engine.MoreOps(150), engine.MoreWrites(traffic.Settings, 1)},
 	)
 }
 
-// leftAlone kills both peers of a node, brings them back, and ends the scenario.
-func leftAlone(peers faults.Selector) []engine.Step {
-	return slices.Concat(
-		[]engine.Step{engine.Inject("peers-killed", faults.Kill(), peers),
-			engine.Mark("left"), engine.Hold("alone after both peers were killed", loneFor), engine.Mark("left-end")},
-		catalogue.WithStartTurn(engine.Heal("peers-killed"), engine.Converge("the peers are back")),
-		[]engine.Step{engine.MoreOps(60), waitfor.Traffic(), engine.StopLoad(), engine.Converge("at the end")},
-	)
-}
-
-func liveMark(started string) string { return started + "-live" }
-
-// untilLive marks when a node first answers that was started at another mark. The steps go on
-// without the mark if it does not answer, and the claims about its health fail.
-func untilLive(id cluster.NodeID, started string) engine.Step {
-	return engine.Do("wait until "+string(id)+" answers", func(ctx context.Context, r *engine.Run) error {
-		if r.Until(ctx, startLimit, "answer", func(ctx context.Context) bool {
-			_, _, err := observe.Get(ctx, r.Node(id).Endpoints().Live)
-			return err == nil
-		}) == nil {
-			r.Rec.Mark(liveMark(started))
-		}
-		return ctx.Err()
-	})
-}
-
-func loneNodeClaims(r *engine.Run, node, second string) []reports.Claim {
-	empty := engine.Window("empty-alone", "empty-second")
-	ran := engine.Window("ran-alone", "ran-second")
-	left := engine.Window("left", "left-end")
-	alive := func(id string, w check.Window) reports.Claim {
-		grace := livenessTime
-		r.Rec.Last(func(h *history.History) {
-			if _, ok := h.Mark(liveMark(w.From)); ok {
-				w.From, grace = liveMark(w.From), 0
-			}
-		})
-		return engine.Claim(id, "The node's /livez always returns 200.",
-			check.HealthCheck{Probe: "live", Nodes: []string{node},
-				Window: w, GraceSeconds: grace, Want: check.WantAlways200, MinHz: catalogue.MinPollHz})
-	}
-	cs := []reports.Claim{
+func firstStartAloneClaims(r *engine.Run, node, second string) []reports.Claim {
+	alone := engine.Window("empty-alone", "empty-second")
+	twoNodes := engine.Window("empty-second", "empty-third")
+	return []reports.Claim{
 		catalogue.NeverReady("never-ready-empty",
 			"When started alone with an empty store, the node never reports ready, and gives the missing quorum as the reason.",
-			check.HealthCheck{Nodes: []string{node}, Window: empty, ReasonContains: catalogue.NoQuorumReasons}),
-		alive("live-empty", empty),
-		refusesWrites("no-ack-empty", "When started alone with an empty store, the node acknowledges no write.",
-			engine.Window("empty-alone", "empty-third")),
+			check.HealthCheck{Nodes: []string{node}, Window: alone, ReasonContains: catalogue.NoQuorumReasons}),
+		staysLive(r, "live-empty", node, alone),
+		// A new cluster needs all its nodes, so these two claims also cover the time with two of them.
+		catalogue.RefusesWrites("no-ack-empty", "When started alone with an empty store, the node acknowledges no write.",
+			engine.Window(alone.From, twoNodes.To)),
 		catalogue.NeverReady("never-ready-two-empty",
 			"Two of three nodes with empty stores do not report ready, and explain that the first start needs all nodes.",
-			check.HealthCheck{Nodes: []string{node, second},
-				Window: engine.Window("empty-second", "empty-third"), ReasonContains: []string{"first start"}}),
+			check.HealthCheck{Nodes: []string{node, second}, Window: twoNodes, ReasonContains: []string{"first start"}}),
+	}
+}
+
+// restartAlone returns steps that stop the cluster after it has run, and start the nodes one by one with their data.
+// The marks "ran-alone", "ran-second" and "ran-third" precede the three starts.
+func restartAlone(first, second, third cluster.NodeID) []engine.Step {
+	return slices.Concat(
+		[]engine.Step{engine.StopAll(syscall.SIGTERM)},
+		catalogue.WithStartTurn(engine.Mark("ran-alone"), startNode(first), markFirstResponse(first, "ran-alone")),
+		[]engine.Step{
+			engine.Hold("alone after the cluster had run", startedAloneFor),
+			waitfor.Evidence("ran-second"),
+		},
+		catalogue.WithStartTurn(
+			engine.Mark("ran-second"), startNode(second), waitfor.Evidence("ran-third"),
+			engine.Mark("ran-third"), startNode(third), engine.Converge("third node after the cluster had run"),
+		),
+	)
+}
+
+func restartAloneClaims(r *engine.Run, node, second string) []reports.Claim {
+	alone := engine.Window("ran-alone", "ran-second")
+	twoNodes := engine.Window("ran-second", "ran-third")
+	// The limit is 30 s, which allows for an election or two. membershipd's fast failover does not wait for the
+	// election timeout, and gets 10 s, mostly for the node's start on a busy machine.
+	maxRecovery := catalogue.LimitForBuild(r, catalogue.FastWriteRecovery, catalogue.MaxWriteRecovery)
+	return []reports.Claim{
 		catalogue.NeverReady("never-ready-after-run",
 			"When restarted alone, the node never reports ready, and gives the missing quorum as the reason.",
-			check.HealthCheck{Nodes: []string{node}, Window: ran, ReasonContains: catalogue.NoQuorumReasons}),
-		alive("live-after-run", ran),
-		refusesWrites("no-ack-after-run", "When restarted alone, the node acknowledges no write.", ran),
+			check.HealthCheck{Nodes: []string{node}, Window: alone, ReasonContains: catalogue.NoQuorumReasons}),
+		staysLive(r, "live-after-run", node, alone),
+		catalogue.RefusesWrites("no-ack-after-run", "When restarted alone, the node acknowledges no write.", alone),
+		// Unlike on the first start, two nodes are enough.
 		engine.Claim("writes-return", "Once a second node is up, writes to the stream succeed again.",
-			check.Availability{Window: engine.Window("ran-second", "ran-third"), Targets: []string{traffic.OrdersStream},
-				WithinSeconds: catalogue.LimitForBuild(r, catalogue.FastWriteRecovery, catalogue.MaxWriteRecovery).Seconds(),
-				MinOK:         10}),
+			check.Availability{Window: twoNodes, Targets: []string{traffic.OrdersStream},
+				WithinSeconds: maxRecovery.Seconds(), MinOK: 10}),
 		engine.Claim("two-ready", "Once a second node is up, both nodes report ready.",
-			check.HealthCheck{Probe: "ready", Nodes: []string{node, second}, Window: engine.Window("ran-second", "ran-third"),
+			check.HealthCheck{Probe: "ready", Nodes: []string{node, second}, Window: twoNodes,
 				Want: check.WantEnds200, MinHz: catalogue.MinPollHz}),
+	}
+}
+
+// killPeers returns steps that kill two nodes, restart them, and end the run. The third node is alone during
+// [peersGone].
+func killPeers(peers faults.Selector) []engine.Step {
+	return slices.Concat(
+		[]engine.Step{
+			engine.Inject("peers-killed", faults.Kill(), peers),
+			engine.Mark(peersGone.From),
+			engine.Hold("alone after both peers were killed", leftAloneFor),
+			engine.Mark(peersGone.To),
+		},
+		catalogue.WithStartTurn(engine.Heal("peers-killed"), engine.Converge("the peers are back")),
+		finishAndReadBack(),
+	)
+}
+
+// peersGone is the window in which a node's peers are dead or frozen.
+var peersGone = engine.Window("left", "left-end")
+
+func peersKilledClaims(r *engine.Run, node string) []reports.Claim {
+	grace := catalogue.QuorumGrace.Seconds()
+	return []reports.Claim{
 		catalogue.NeverReady("never-ready-left", "Within 5 s of losing its peers, the node stops reporting ready.",
-			check.HealthCheck{Nodes: []string{node}, Window: left, GraceSeconds: catalogue.QuorumGrace.Seconds(),
+			check.HealthCheck{Nodes: []string{node}, Window: peersGone, GraceSeconds: grace,
 				ReasonContains: catalogue.NoQuorumReasons}),
 		engine.Claim("out-of-rotation", "Within 5 s of losing its peers, the node fails the health check for load balancers.",
-			check.HealthCheck{Probe: "traffic", Nodes: []string{node}, Window: left,
-				GraceSeconds: catalogue.QuorumGrace.Seconds(),
-				Want:         check.WantNever200, MinHz: catalogue.MinPollHz}),
-		alive("live-left", left),
-		refusesWrites("no-ack-left", "After losing its peers, the node acknowledges no new write.", left),
-		traffic.StreamIntact(100), engine.Converged(r),
+			check.HealthCheck{Probe: "traffic", Nodes: []string{node}, Window: peersGone, GraceSeconds: grace,
+				Want: check.WantNever200, MinHz: catalogue.MinPollHz}),
+		staysLive(r, "live-left", node, peersGone),
+		catalogue.RefusesWrites("no-ack-left", "After losing its peers, the node acknowledges no new write.", peersGone),
+	}
+}
+
+// loneNodeDataClaims claims that the cluster recovered each time with all acknowledged writes.
+func loneNodeDataClaims(r *engine.Run) []reports.Claim {
+	const minAckedPublishes = 100
+	claims := []reports.Claim{
+		traffic.StreamIntact(minAckedPublishes), // every acknowledged message is stored once, in order
+		engine.Converged(r),                     // every Converge step succeeded
 		engine.ReplicasAgree(traffic.OrdersReplicas, traffic.SettingsReplicas),
+		// The run was a valid test: the faults took effect, clients were active, and the data was read back.
 		engine.FaultsInForce(r),
 		engine.EnoughTraffic(check.Preconditions{MinOps: 300, MinBefore: 50, MinDuring: 30, MinAfter: 20,
 			Drained: []string{traffic.OrdersStream, traffic.Settings}}),
 	}
-	return append(cs, traffic.SettingsClaims(r)...)
+	// The settings are linearizable, keep their last acknowledged values, and have a complete audit trail.
+	return append(claims, traffic.SettingsClaims(r)...)
 }
 
-// refusesWrites claims that no write in a window is acknowledged, and that clients get errors
-// instead of silence.
-func refusesWrites(id, text string, w check.Window) reports.Claim {
-	return engine.Claim(id, text+" Clients get errors.",
-		check.NoAck{Window: w, MinAttempts: 30, MaxSilenceSeconds: catalogue.MaxResponseWait.Seconds()})
-}
-
-// LoneLeader kills the two nodes that do not lead the meta group.
+// LoneLeader returns the scenario that kills both peers of the meta leader. A leader is the hardest case: a follower
+// notices that its leader is gone, but plain nats-server's leader reports ready for another 10 to 20 s.
 func LoneLeader() engine.Scenario {
 	return engine.Scenario{
 		Name: "lone-node-leader", Family: "lone-node", Seconds: 30, Load: engine.Light,
@@ -175,45 +228,65 @@ func LoneLeader() engine.Scenario {
 			"while it is alone",
 		Needs: []cluster.Capability{cluster.CapLifecycle},
 		Steps: func(*engine.Plan) []engine.Step {
-			return append([]engine.Step{
-				engine.StartAll(), engine.Converge("first start"), engine.StartLoad(traffic.Orders()), engine.MoreOps(100),
-				engine.Choose("survivor", faults.MetaLeader()),
-				traffic.MakeLeaderOf("survivor", traffic.OrdersStream), // a follower would notice that its leader is gone
-			}, leftAlone(engine.NotChosen("survivor"))...)
-		},
-		Claims: func(r *engine.Run) []reports.Claim {
-			var reason []string
-			if r.Plan.Server().Promises(cluster.ReadyNeedsQuorum) {
-				reason = catalogue.NoQuorumReasons
+			steps := []engine.Step{
+				engine.StartAll(),
+				engine.Converge("first start"),
+				engine.StartLoad(traffic.Orders()),
+				engine.MoreOps(100),
+				engine.Choose("survivor", faults.MetaLeader()),         // remembers the node under this name
+				traffic.MakeLeaderOf("survivor", traffic.OrdersStream), // so that it does not follow a dead leader
 			}
-			left := engine.Window("left", "left-end")
-			return []reports.Claim{
-				catalogue.NeverReady("never-ready-alone", "Within 5 s of losing its peers, the meta leader stops reporting ready.",
-					check.HealthCheck{Nodes: cluster.Names(r.Chosen["survivor"]), Window: left,
-						GraceSeconds: catalogue.QuorumGrace.Seconds(), ReasonContains: reason}),
-				refusesWrites("no-ack-left", "No new write is acknowledged without a quorum.", left),
-				traffic.StreamIntact(80), engine.Converged(r), engine.ReplicasAgree(traffic.OrdersReplicas),
-				engine.FaultsInForce(r),
-				engine.EnoughTraffic(check.Preconditions{MinOps: 150, MinBefore: 50, MinDuring: 30, MinAfter: 20,
-					Marks: []string{"left", "left-end"}, Drained: []string{traffic.OrdersStream}}),
-			}
+			return append(steps, killPeers(engine.NotChosen("survivor"))...)
 		},
+		Claims: loneLeaderClaims,
 	}
 }
 
-// loneNodeControl is [LoneLeader] on plain nats-server, where the claim about readiness must fail.
+func loneLeaderClaims(r *engine.Run) []reports.Claim {
+	const minAckedPublishes = 80
+	var reasons []string // plain nats-server does not promise a reason
+	if r.Plan.Server().Promises(cluster.ReadyNeedsQuorum) {
+		reasons = catalogue.NoQuorumReasons
+	}
+	return []reports.Claim{
+		survivorNotReady(r, reasons),
+		catalogue.RefusesWrites("no-ack-left", "No new write is acknowledged without a quorum.", peersGone),
+		traffic.StreamIntact(minAckedPublishes),
+		engine.Converged(r),
+		engine.ReplicasAgree(traffic.OrdersReplicas),
+		engine.FaultsInForce(r),
+		engine.EnoughTraffic(check.Preconditions{MinOps: 150, MinBefore: 50, MinDuring: 30, MinAfter: 20,
+			Marks: []string{peersGone.From, peersGone.To}, Drained: []string{traffic.OrdersStream}}),
+	}
+}
+
+const survivorNotReadyID = "never-ready-alone"
+
+// survivorNotReady claims that the node chosen as "survivor" stops reporting ready. Unless reasons is empty, its
+// response must contain one of them.
+func survivorNotReady(r *engine.Run, reasons []string) reports.Claim {
+	return catalogue.NeverReady(survivorNotReadyID,
+		"Within 5 s of losing its peers, the meta leader stops reporting ready.",
+		check.HealthCheck{Nodes: cluster.Names(r.Chosen["survivor"]), Window: peersGone,
+			GraceSeconds: catalogue.QuorumGrace.Seconds(), ReasonContains: reasons})
+}
+
+// loneNodeControl returns [LoneLeader] as a negative control. It runs on plain nats-server, and passes only if the
+// claim about readiness fails, which proves that the checker can detect a false 200.
 func loneNodeControl() engine.Scenario {
 	s := LoneLeader()
-	s.Name, s.Family, s.Mode.NegativeControl, s.Nightly = "lone-node-control", "lone-node-control", true, true
+	s.Name = "lone-node-control"
+	s.Family = "lone-node-control"
 	s.Doc = "negative control: on plain nats-server, both peers of the meta leader are killed: " +
 		"the check must detect that its /healthz still returns 200"
-	others := s.Claims
+	s.Nightly = true
+	s.Mode.NegativeControl = true
 	s.Claims = func(r *engine.Run) []reports.Claim {
-		claims := others(r)
-		for i, c := range claims {
-			if c.ID == "never-ready-alone" {
-				claims[i].Text += " (Must fail: plain nats-server stays ready.)"
-				claims[i].Expect, claims[i].ExpectCode = check.Fail, check.CodeReadyNoQuorum
+		claims := loneLeaderClaims(r)
+		for i := range claims {
+			if c := &claims[i]; c.ID == survivorNotReadyID {
+				c.Text += " (Must fail: plain nats-server stays ready.)"
+				c.Expect, c.ExpectCode = check.Fail, check.CodeReadyNoQuorum
 			}
 		}
 		return claims
@@ -221,8 +294,8 @@ func loneNodeControl() engine.Scenario {
 	return s
 }
 
-// frozenPeers freezes both peers of the meta leader. Their routes stay open, so only their silence
-// shows that the quorum is lost.
+// frozenPeers returns the scenario that freezes both peers of the meta leader with SIGSTOP. Their routes stay open, so
+// only their silence shows that the quorum is lost.
 func frozenPeers() engine.Scenario {
 	return engine.Scenario{
 		Name: "lone-node-frozen", Family: "lone-node", Only: cluster.Membershipd, Seconds: 30, Nightly: true,
@@ -230,27 +303,82 @@ func frozenPeers() engine.Scenario {
 			"until they resume",
 		Needs: []cluster.Capability{cluster.CapLifecycle},
 		Steps: func(*engine.Plan) []engine.Step {
-			return []engine.Step{
-				engine.StartAll(), engine.Converge("first start"), engine.StartLoad(traffic.Control()), engine.MoreOps(60),
+			steps := []engine.Step{
+				engine.StartAll(),
+				engine.Converge("first start"),
+				engine.StartLoad(traffic.Control()), // clients that use the settings
+				engine.MoreOps(60),
 				engine.Choose("survivor", faults.MetaLeader()),
+
 				engine.Inject("peers-frozen", faults.Pause(), engine.NotChosen("survivor")),
-				engine.Mark("left"), engine.Hold("both peers are frozen", noQuorumFor), engine.Mark("left-end"),
-				engine.Heal("peers-frozen"), engine.Converge("the peers run again"),
-				engine.MoreOps(60), waitfor.Traffic(), engine.StopLoad(), engine.Converge("at the end"),
+				engine.Mark(peersGone.From),
+				engine.Hold("both peers are frozen", peersFrozenFor),
+				engine.Mark(peersGone.To),
+				engine.Heal("peers-frozen"),
+				engine.Converge("the peers run again"),
 			}
+			return append(steps, finishAndReadBack()...)
 		},
-		Claims: func(r *engine.Run) []reports.Claim {
-			left := engine.Window("left", "left-end")
-			return append(traffic.SettingsClaims(r),
-				catalogue.NeverReady("never-ready-alone", "Within 5 s of losing its peers, the meta leader stops reporting ready.",
-					check.HealthCheck{Nodes: cluster.Names(r.Chosen["survivor"]), Window: left,
-						GraceSeconds: catalogue.QuorumGrace.Seconds()}),
-				engine.Claim("no-ack-left", "No new write is acknowledged without a quorum.",
-					check.NoAck{Window: left, MinAttempts: 3}),
-				engine.Converged(r), engine.ReplicasAgree(traffic.SettingsReplicas), engine.FaultsInForce(r),
-				engine.EnoughTraffic(check.Preconditions{MinOps: 100, MinBefore: 30, MinDuring: 3, MinAfter: 20,
-					Marks: []string{"left", "left-end"}, Drained: []string{traffic.Settings}}),
-			)
-		},
+		Claims: frozenPeersClaims,
 	}
+}
+
+func frozenPeersClaims(r *engine.Run) []reports.Claim {
+	// Few writes can be attempted, because each of them may block its client until it times out after 3 s.
+	const minAttempts = 3
+	return append(traffic.SettingsClaims(r),
+		survivorNotReady(r, nil),
+		engine.Claim("no-ack-left", "No new write is acknowledged without a quorum.",
+			check.NoAck{Window: peersGone, MinAttempts: minAttempts}),
+		engine.Converged(r),
+		engine.ReplicasAgree(traffic.SettingsReplicas),
+		engine.FaultsInForce(r),
+		engine.EnoughTraffic(check.Preconditions{MinOps: 100, MinBefore: 30, MinDuring: minAttempts, MinAfter: 20,
+			Marks: []string{peersGone.From, peersGone.To}, Drained: []string{traffic.Settings}}),
+	)
+}
+
+func startNode(id cluster.NodeID) engine.Step { return engine.Start(0 /* pause */, id) }
+
+// finishAndReadBack returns the last steps of a run, which follow the cluster's recovery.
+func finishAndReadBack() []engine.Step {
+	return []engine.Step{
+		engine.MoreOps(traffic.OpsBetween),
+		waitfor.Traffic(), // until the claims have their minimum counts
+		engine.StopLoad(), // reads all data back
+		engine.Converge("at the end"),
+	}
+}
+
+// firstResponseMark returns the name of the mark for a node's first response after the start at startMark.
+func firstResponseMark(startMark string) string { return startMark + "-live" }
+
+// markFirstResponse returns a step that waits until a node responds on /livez, and then sets [firstResponseMark]. If
+// the node never responds, the run continues without the mark, and the claims about the node's health fail.
+func markFirstResponse(id cluster.NodeID, startMark string) engine.Step {
+	return engine.Do("wait until "+string(id)+" answers", func(ctx context.Context, r *engine.Run) error {
+		responds := func(ctx context.Context) bool {
+			_, _, err := observe.Get(ctx, r.Node(id).Endpoints().Live)
+			return err == nil
+		}
+		if err := r.Until(ctx, firstResponseTimeout, "answer", responds); err == nil {
+			r.Rec.Mark(firstResponseMark(startMark))
+		}
+		return ctx.Err()
+	})
+}
+
+// staysLive claims that a node's /livez returns 200 throughout a window. If the window begins with the node's start,
+// the check begins at the node's first response, so that a slow start does not fail it.
+func staysLive(r *engine.Run, claimID, node string, w check.Window) reports.Claim {
+	grace := livenessGrace
+	r.Rec.Last(func(h *history.History) { // reads the history so far
+		if _, ok := h.Mark(firstResponseMark(w.From)); ok {
+			w.From = firstResponseMark(w.From)
+			grace = 0
+		}
+	})
+	return engine.Claim(claimID, "The node's /livez always returns 200.",
+		check.HealthCheck{Probe: "live", Nodes: []string{node}, Window: w, GraceSeconds: grace.Seconds(),
+			Want: check.WantAlways200, MinHz: catalogue.MinPollHz})
 }

@@ -18,8 +18,8 @@ const shortFailoverGap = 2700 * time.Millisecond
 // shortFailover returns the dataplane-pause scenario with the shortest --failover-after. Its limits are fixed
 // instead of being derived from the timeout that the daemon reports, so it fails if the flag has no effect.
 func shortFailover() engine.Scenario {
-	s := dataplaneFailover("pause", "freezes", faults.Pause(), func(*engine.Run) (core, jetstream time.Duration) {
-		return catalogue.FastSilenceGap, catalogue.FastSilenceGap
+	s := dataplaneFailover("pause", "freezes", faults.Pause(), func(*engine.Run) fastGaps {
+		return fastGaps{core: catalogue.FastSilenceGap, jetStream: catalogue.FastSilenceGap}
 	})
 	s.Name, s.Family = "short-failover", "short-failover"
 	s.Nightly = true

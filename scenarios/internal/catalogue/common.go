@@ -149,6 +149,13 @@ func WritersRecover(w check.Window) reports.Claim {
 			EndSeconds: strandedAfter.Seconds()})
 }
 
+// RefusesWrites claims that no write is acknowledged during a window, and that clients get errors instead of waiting.
+// text states the first half of that.
+func RefusesWrites(id, text string, w check.Window) reports.Claim {
+	return engine.Claim(id, text+" Clients get errors.",
+		check.NoAck{Window: w, MinAttempts: 30, MaxSilenceSeconds: MaxResponseWait.Seconds()})
+}
+
 // NeverReady claims that c.Nodes never report ready during c.Window.
 func NeverReady(id, text string, c check.HealthCheck) reports.Claim {
 	c.Probe = "ready"
