@@ -1,7 +1,6 @@
 package docker
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -45,7 +44,6 @@ func (b *Backend) NewCluster(ctx context.Context, spec cluster.Spec) (cluster.Cl
 	if b.opts.Pause == "" || b.opts.Agent == "" {
 		return nil, errors.New("create cluster: the backend has no binaries of the pause container and the agent")
 	}
-	spec.Size = cmp.Or(spec.Size, len(spec.Layout().Members()))
 	if err := launch.Check(spec); err != nil {
 		return nil, fmt.Errorf("create cluster %s: %w", spec.Name, err)
 	}

@@ -92,7 +92,10 @@ func newFake(size int) *fakeCluster {
 }
 
 func (c *fakeCluster) Spec() cluster.Spec {
-	return cluster.Spec{Size: len(c.nodes), Topology: c.topology}
+	if len(c.topology.Clusters) == 0 {
+		return cluster.Spec{Topology: cluster.Single(len(c.nodes), 0)}
+	}
+	return cluster.Spec{Topology: c.topology}
 }
 func (c *fakeCluster) Nodes() []cluster.Node {
 	var out []cluster.Node

@@ -82,8 +82,8 @@ func (p *pushAccount) login() Login {
 func (p *pushAccount) hasMemoryResolver() bool {
 	spec := p.cluster.Spec()
 	resolver, _ := spec.Config.Settings["resolver"].(string)
-	// In a cluster with a topology, the harness replaces the configured resolver with Config.Resolver, a full resolver.
-	usesFullResolver := spec.Config.Resolver != nil && len(spec.Topology.Clusters) > 0
+	// The harness replaces the configured resolver with Config.Resolver, a full resolver.
+	usesFullResolver := spec.Config.Resolver != nil
 	return !usesFullResolver && strings.HasPrefix(strings.ToUpper(resolver), "MEM")
 }
 

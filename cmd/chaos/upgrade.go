@@ -105,6 +105,7 @@ func (f *upgradeFlags) readConfig(ctx context.Context) (c *cluster.ServerConfig,
 		if c, notes, err = source.Read(); err != nil {
 			return nil, nil, err
 		}
+		c.Resolver = nil // the accounts stay in a memory resolver
 		if err := launch.AskServers(ctx, cluster.Spec{Config: c}, server, os.Stderr); err != nil {
 			return nil, nil, err
 		}

@@ -2,7 +2,6 @@ package hosts
 
 import (
 	"bytes"
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -46,7 +45,6 @@ func (b *Backend) NewCluster(ctx context.Context, spec cluster.Spec) (cluster.Cl
 	if spec.RunID == "" || spec.Name == "" {
 		return nil, errors.New("create hosts: the spec needs a run ID and a name")
 	}
-	spec.Size = cmp.Or(spec.Size, cluster.DefaultSize)
 	f := &Fleet{b: b, spec: spec}
 	if err := f.build(ctx); err != nil {
 		return nil, errors.Join(fmt.Errorf("create hosts: %w", err), f.Close(ctx))
@@ -65,11 +63,12 @@ func (f *Fleet) build(ctx context.Context) (err error) {
 		return err
 	}
 	var nodes []cluster.Node
-	for i := range f.spec.Size + f.spec.Spare {
-		h := &host{f: f, id: cluster.NodeID(fmt.Sprintf("n%d", i+1))}
+	layout := f.spec.Layout()
+	for _, n := range layout.Nodes() {
+		h := &host{f: f, id: n.ID}
 		f.hosts, nodes = append(f.hosts, h), append(nodes, h)
 	}
-	f.SetLayout(cluster.Single(f.spec.Size, f.spec.Spare), nodes)
+	f.SetLayout(layout, nodes)
 	if err := f.each(func(h *host) error { return h.boot(ctx) }); err != nil {
 		return err
 	}

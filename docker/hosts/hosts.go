@@ -79,7 +79,7 @@ func open(ctx context.Context) (*Backend, error) {
 // probe boots one host and removes it.
 func (b *Backend) probe(ctx context.Context) error {
 	c, err := b.NewCluster(ctx, cluster.Spec{RunID: fmt.Sprintf("probe-%d", os.Getpid()),
-		Name: strings.ToLower(fmt.Sprintf("h%d", time.Now().UnixNano())), Size: 1})
+		Name: strings.ToLower(fmt.Sprintf("h%d", time.Now().UnixNano())), Topology: cluster.Single(1, 0)})
 	if err != nil {
 		return err
 	}

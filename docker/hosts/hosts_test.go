@@ -41,7 +41,7 @@ func TestHostsAreMachinesWithSystemdAndSSH(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), 3*time.Minute)
 	defer cancel()
 	c, err := b.NewCluster(ctx, cluster.Spec{RunID: "hoststest",
-		Name: strings.ToLower(time.Now().Format("t150405.000000")[0:7]), Size: 2})
+		Name: strings.ToLower(time.Now().Format("t150405.000000")[0:7]), Topology: cluster.Single(2, 0)})
 	if err != nil {
 		t.Fatal(err)
 	}

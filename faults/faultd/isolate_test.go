@@ -30,7 +30,8 @@ type labNode struct {
 	proc         *proc
 }
 
-func (l *lab) Spec() cluster.Spec                    { return cluster.Spec{Size: len(l.nodes)} }
+func (l *lab) Spec() cluster.Spec { return cluster.Spec{Topology: cluster.Single(len(l.nodes), 0)} }
+
 func (l *lab) Nodes() []cluster.Node                 { return l.nodes }
 func (l *lab) Collect(context.Context, string) error { return nil }
 func (l *lab) Close(context.Context) error           { return nil }

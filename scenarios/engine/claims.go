@@ -28,9 +28,16 @@ func FaultsInForce(r *Run) reports.Claim {
 }
 
 // Converged claims that the cluster converged at every step [Converge].
-func Converged(r *Run) reports.Claim {
+func Converged(r *Run) reports.Claim { return converged(r, 0) }
+
+// ConvergedWithSize is [Converged], but the claim also states how many members the scenario's topology has. The
+// checker needs that number for a stored history whose convergence events do not count the members. A released
+// scenario cannot switch between the two functions, because that would change its claims.
+func ConvergedWithSize(r *Run) reports.Claim { return converged(r, len(r.Scenario.Topology.Members())) }
+
+func converged(r *Run, nodes int) reports.Claim {
 	c := check.Converged{Min: r.Count(KindConverge), Buckets: r.Plan.Server().Buckets(),
-		Replicas: r.Scenario.Cluster.Replicas, Nodes: r.Scenario.Size}
+		Replicas: r.Scenario.Cluster.Replicas, Nodes: nodes}
 	text := "The cluster recovered every time: all nodes were ready, membershipd's six buckets had a leader and all " +
 		"their replicas, and all replicas were current and identical."
 	if c.Buckets == 0 {

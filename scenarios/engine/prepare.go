@@ -46,7 +46,7 @@ func (s Scenario) Preparation(set Settings) (p Preparation, ok bool) {
 // hasUsualNodes reports whether a [Preparation] can describe the scenario's nodes completely.
 func (s Scenario) hasUsualNodes() bool {
 	c := s.Cluster
-	usualShape := s.Size == 0 && s.Spare == 0 && !s.SecondSite && len(s.Topology.Clusters) == 0 && !s.Mode.SystemdHosts
+	usualShape := len(s.Topology.Clusters) == 0 && !s.Mode.SystemdHosts
 	usualServer := c.Config == nil && c.ServerSettings == nil && len(c.Builds) == 0
 	usualDaemon := len(c.FirstAdmins) == 0 && len(c.Flags) == 0 && !c.Websocket && c.FailoverAfter == 0
 	return usualShape && usualServer && usualDaemon

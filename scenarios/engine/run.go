@@ -380,14 +380,13 @@ func (r *Run) createCluster(ctx context.Context, first cluster.Build) error {
 	nodes := s.Cluster
 	spec := cluster.Spec{
 		RunID: set.RunID, Name: s.Name, Build: first, Builds: r.builds(), AdminKey: id.Public(), SeedFile: seed,
-		Size: s.Size, Spare: s.Spare, Names: s.Names, Topology: s.Topology,
-		Config: nodes.Config, Settings: nodes.ServerSettings, Flags: nodes.Flags, Websocket: nodes.Websocket,
+		Topology: s.Topology,
+		Config:   nodes.Config, Settings: nodes.ServerSettings, Flags: nodes.Flags, Websocket: nodes.Websocket,
 		Replicas: nodes.Replicas, Sync: cmp.Or(nodes.Sync, set.Sync), FullHealth: set.FullHealth,
 		PlainText: set.PlainText && !nodes.TLS || nodes.Config != nil && !nodes.Config.TLS(),
 		Partition: slices.Contains(s.Needs, cluster.CapPartition),
 	}
-	if s.SecondSite {
-		spec.Spare = len(SecondSite())
+	if nodes.SecondSite {
 		if spec.SiteKey, r.SiteKey, err = NewUserKey(); err != nil {
 			return err
 		}

@@ -51,13 +51,7 @@ type Scenario struct {
 	Only    cluster.Kind         // the one kind of build that it applies to; "" for all
 	Nightly bool                 // it runs only when it is named, and in full runs
 
-	Size       int              // nodes; 0 means 3
-	Spare      int              // further nodes that can join later, see [cluster.Resizable]
-	SecondSite bool             // the nodes in [SecondSite] are a cluster that can mirror streams, see [Run.SiteKey]
-	Names      []cluster.NodeID // of the nodes, see [cluster.Spec]; nil means n1, n2, ...
-
-	// Topology is the shape of the deployment. Size, Spare, SecondSite and Names are short ways to
-	// write one.
+	// Topology is the shape of the deployment.
 	Topology cluster.Topology
 
 	// Command is what a reader types to run the same plan again; nil for [Settings.Command].
@@ -120,6 +114,9 @@ type Cluster struct {
 	Websocket bool
 	// Flags are added to each node's command line, as alternating names and values.
 	Flags []string
+	// SecondSite makes the topology's spare nodes a separate cluster, which connects to the members as leaf nodes and
+	// can mirror their streams. It logs in with [Run.SiteKey].
+	SecondSite bool
 }
 
 // Mode marks a scenario that does not simply run the build under test on the chosen backend.
@@ -170,13 +167,13 @@ type Observe struct {
 	KillAtEnd bool
 }
 
-// Layout returns Topology, or the one that Size, Spare, SecondSite and Names are short for.
+// Layout returns the topology that the scenario's nodes really have. It applies the default of three nodes, and
+// [Cluster.SecondSite].
 func (s Scenario) Layout() cluster.Topology {
-	spec := cluster.Spec{Topology: s.Topology, Size: s.Size, Spare: s.Spare, Names: s.Names}
-	if s.SecondSite {
-		spec.Spare, spec.SiteKey = len(SecondSite()), []byte{} // the layout is the same for every key
+	if s.Cluster.SecondSite {
+		return s.Topology.WithSecondSite()
 	}
-	return spec.Layout()
+	return s.Topology.OrDefault()
 }
 
 // Variant tells the bundle of a negative control from the others.
@@ -206,7 +203,7 @@ type Plan struct {
 func (p *Plan) Server() cluster.Server { return p.Kind.Server() }
 
 // Nodes lists the nodes that are members at the start.
-func (p *Plan) Nodes() []cluster.NodeID { return cluster.Spec{Topology: p.Topology}.Layout().Members() }
+func (p *Plan) Nodes() []cluster.NodeID { return p.Topology.OrDefault().Members() }
 
 // Others lists the nodes of [Plan.Nodes] but these.
 func (p *Plan) Others(ids ...cluster.NodeID) []cluster.NodeID { return except(p.Nodes(), ids) }

@@ -9,8 +9,10 @@ import (
 	"github.com/unibus/unibus/sut/cluster"
 )
 
-// SecondSite lists the nodes at the second site of a scenario that has one. [Plan.Nodes] are the
-// first site.
+// TwoSites returns the topology for a scenario with [Cluster.SecondSite]: three members and three spare nodes.
+func TwoSites() cluster.Topology { return cluster.Single(cluster.DefaultSize, len(SecondSite())) }
+
+// SecondSite lists the spare nodes of [TwoSites]. [Plan.Nodes] are the first site.
 func SecondSite() []cluster.NodeID { return []cluster.NodeID{"n4", "n5", "n6"} }
 
 // NewUserKey creates the nkey of a user for a program that needs its seed, such as another node.

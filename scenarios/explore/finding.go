@@ -229,7 +229,7 @@ func (s stored) decode() (f Finding, err error) {
 		}
 	}
 	if unread != nil { // only a replay needs the experiment
-		p.Topology = cluster.Spec{}.Layout()
+		p.Topology = cluster.Single(cluster.DefaultSize, 0)
 	}
 	if f.Run, err = f.withSteps(p.Topology); err != nil {
 		return f, err

@@ -65,7 +65,7 @@ func (f Finding) planOn(p plan.Plan) plan.Plan {
 	p.Checks.LongestWriteGap = faults.Duration(time.Duration(f.FaultsFor) + writesReturn)
 	work := engine.StepSpec{Verb: verb.Wait, Label: "no fault", For: faults.Duration(guest.TrafficDuration)}
 	down := func(label string, d faults.Duration) engine.StepSpec {
-		last := variant.LastNode(cluster.Spec{Topology: p.Topology}.Layout())
+		last := variant.LastNode(p.Topology.OrDefault())
 		return engine.StepSpec{Verb: "kill", Label: label, Target: faults.Target{Nodes: []cluster.NodeID{last}}, For: d}
 	}
 	switch p.Steps = nil; f.Stage {

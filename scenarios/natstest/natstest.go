@@ -123,7 +123,15 @@ func (o Options) readConfig(ctx context.Context) (*cluster.ServerConfig, error) 
 	for _, note := range notes {
 		_, _ = fmt.Fprintf(os.Stderr, "natstest: %s: %s\n", o.Config, note)
 	}
-	return config, launch.AskServers(ctx, cluster.Spec{Config: config, Size: o.Nodes}, server, os.Stderr)
+	config.Resolver = nil // the accounts stay in a memory resolver
+	return config, launch.AskServers(ctx, cluster.Spec{Config: config, Topology: o.topology()}, server, os.Stderr)
+}
+
+func (o Options) topology() cluster.Topology {
+	if o.Nodes == 0 {
+		return cluster.Topology{} // the default
+	}
+	return cluster.Single(o.Nodes, 0)
 }
 
 func start(t testing.TB, o Options, config *cluster.ServerConfig, set engine.Settings) *Cluster {
@@ -139,7 +147,7 @@ func start(t testing.TB, o Options, config *cluster.ServerConfig, set engine.Set
 }
 
 func (c *Cluster) create(o Options, config *cluster.ServerConfig, set engine.Settings) (err error) {
-	s := engine.Scenario{Name: "natstest", Size: o.Nodes, Needs: []cluster.Capability{cluster.CapPartition},
+	s := engine.Scenario{Name: "natstest", Topology: o.topology(), Needs: []cluster.Capability{cluster.CapPartition},
 		Cluster: engine.Cluster{Config: config, PowerFS: runtime.GOOS == program.Simulated}}
 	if o.SystemUser {
 		if s.Cluster.Config.Token != "" {

@@ -23,7 +23,6 @@ import (
 
 	"github.com/unibus/unibus/scenarios/internal/plan"
 	"github.com/unibus/unibus/scenarios/internal/run/simulated"
-	"github.com/unibus/unibus/sut/cluster"
 	"github.com/unibus/unibus/sut/cluster/program"
 	"github.com/unibus/unibus/sut/cluster/simulation"
 )
@@ -127,7 +126,7 @@ func (s *simulatedTest) prepare(ctx context.Context, o Options) (err error) {
 		return err
 	}
 	server.Source = "" // a host path would make the run differ between machines
-	s.job = simulated.Job{Build: server, Topology: cluster.Spec{Size: o.Nodes}.Layout()}
+	s.job = simulated.Job{Build: server, Topology: o.topology().OrDefault()}
 	s.job.Experiment, err = json.Marshal(config)
 	if err != nil {
 		return err

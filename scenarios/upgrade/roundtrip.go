@@ -61,12 +61,24 @@ func (o RoundTrip) Scenario() engine.Scenario {
 		Name: "upgrade", Family: "upgrade", Only: cluster.NATSServer, Seconds: 60 + 40*o.Size,
 		Doc: fmt.Sprintf("every node is upgraded from %s to %s under load, then downgraded: no acknowledged write is lost, "+
 			"and writes continue", o.From, o.To),
-		Needs: []cluster.Capability{cluster.CapLifecycle, cluster.CapStorage},
-		Size:  o.Size, Names: o.Names, Steps: o.steps, Claims: o.claims,
-		Cluster: engine.Cluster{Config: o.Config},
-		Mode:    engine.Mode{FromPreviousBuild: true},
-		Command: func(engine.Settings) string { return o.Command },
+		Needs:    []cluster.Capability{cluster.CapLifecycle, cluster.CapStorage},
+		Topology: o.topology(),
+		Cluster:  engine.Cluster{Config: o.Config},
+		Mode:     engine.Mode{FromPreviousBuild: true},
+		Steps:    o.steps,
+		Claims:   o.claims,
+		Command:  func(engine.Settings) string { return o.Command },
 	}
+}
+
+// topology returns one cluster whose nodes have the names by which the stores' Raft groups know them.
+func (o RoundTrip) topology() cluster.Topology {
+	t := cluster.Single(o.Size, 0)
+	nodes := t.Clusters[0].Nodes
+	for i := range min(len(o.Names), len(nodes)) {
+		nodes[i].ID = o.Names[i]
+	}
+	return t
 }
 
 func (o RoundTrip) steps(*engine.Plan) []engine.Step {

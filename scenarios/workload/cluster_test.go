@@ -50,7 +50,7 @@ func newTestbed(t *testing.T, size int) (context.Context, *testbed) {
 	})
 	b := &testbed{}
 	b.Cluster, err = backend.NewCluster(t.Context(), cluster.Spec{RunID: "test", Name: "workload", Build: server,
-		Size: size, AdminKey: id.Public(), PlainText: true, Sync: "2m"})
+		Topology: cluster.Single(size, 0), AdminKey: id.Public(), PlainText: true, Sync: "2m"})
 	if err != nil {
 		t.Fatal(err)
 	}

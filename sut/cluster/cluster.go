@@ -123,7 +123,7 @@ func (m Capabilities) Missing(needs ...Capability) string {
 	return ""
 }
 
-// DefaultSize is the number of nodes where a Spec has none.
+// DefaultSize is the number of nodes in the zero value of a [Topology].
 const DefaultSize = 3
 
 // Spec describes the wanted cluster. RunID, Name, Build and AdminKey are required.
@@ -131,13 +131,11 @@ type Spec struct {
 	RunID string // labels all resources of one run, [a-z0-9-]
 	Name  string // unique within the run, [a-z0-9-]
 	Build Build  //
-	Size  int    // nodes; 0 means DefaultSize. They are named n1, n2, ...
-	Spare int    // further nodes, which the others do not know, see Resizable
+	// Topology is the shape of the deployment. The zero value is one cluster of DefaultSize nodes; see [Spec.Layout].
+	Topology Topology
 	// SiteKey makes the spare nodes of membershipd a cluster of their own. It connects to the first one
 	// as the user with this nkey seed, and may mirror its streams. nil is for no second cluster.
-	SiteKey []byte
-	// Names replace n1, n2, ... on the backend "process": Raft knows the nodes of a store by them.
-	Names     []NodeID
+	SiteKey   []byte
 	Replicas  int    // of membershipd's own buckets; 0 means 3
 	Sync      string // "always", or nats-server's sync_interval such as "2m0s"; "" means "always"
 	AdminKey  string // public nkey of the harness's client, an administrator with full rights in account BUS
@@ -154,10 +152,7 @@ type Spec struct {
 	Partition  bool          // child processes reach each other through proxies that can be cut (CapPartition)
 	Log        io.Writer     // the backend's own progress, in lines; nil for none
 
-	// Topology is the shape of the deployment. If it has clusters, Size, Spare and Names do not count.
-	// Read it with [Spec.Layout].
-	Topology Topology
-	Builds   map[string]Build // of single nodes, by NodeSpec.Build
+	Builds map[string]Build // of single nodes, by NodeSpec.Build
 	// AccountKeys are public nkeys of the harness's clients in further accounts of Config, by account.
 	AccountKeys map[string]string
 	// Settings are merged into the configuration of plain nats-server, see [Reconfigurable].
@@ -187,8 +182,8 @@ type ServerConfig struct {
 	System string `json:",omitempty"`
 	// Gateway and Leafnodes are those blocks without addresses. They apply where the topology has such links.
 	Gateway, Leafnodes Settings `json:",omitempty"`
-	// Resolver is the block of a full resolver without its folder. In a Spec with a Topology it replaces
-	// the resolver of Settings, so that accounts can be pushed.
+	// Resolver is the block of a full resolver without its folder. If it is set, it replaces
+	// the memory resolver in Settings, so that accounts can be pushed.
 	Resolver Settings `json:",omitempty"`
 	// Streams has the accounts that do not take every stream.
 	Streams map[string]StreamRules `json:",omitempty"`

@@ -85,22 +85,38 @@ func Single(size, spare int) Topology {
 	return Topology{Clusters: []Site{{Nodes: nodes}}}
 }
 
-// Layout returns s.Topology if it is set, or else the topology that Size, Spare, Names and SiteKey describe.
-func (s Spec) Layout() Topology {
-	if len(s.Topology.Clusters) > 0 {
-		return s.Topology
-	}
-	size := cmp.Or(s.Size, DefaultSize)
-	t := Single(size, s.Spare)
-	nodes := t.Clusters[0].Nodes
-	for i, id := range s.Names[:min(len(s.Names), len(nodes))] {
-		nodes[i].ID = id
-	}
-	// With a SiteKey, the spare nodes form a second membershipd cluster, which connects to the first as a leaf.
-	if s.SiteKey != nil && s.Spare > 0 {
-		t.Clusters = []Site{{Name: "unibus", Nodes: nodes[:size]}, {Name: "second", Nodes: nodes[size:], LeafOf: "unibus"}}
+// OrDefault returns t, or one cluster of [DefaultSize] nodes if t is the zero value.
+func (t Topology) OrDefault() Topology {
+	if len(t.Clusters) == 0 {
+		return Single(DefaultSize, 0)
 	}
 	return t
+}
+
+// WithSecondSite moves the spare nodes into a second membershipd cluster, which connects to the members as a leaf. t
+// must have one cluster. Without spare nodes, the result is t.OrDefault().
+func (t Topology) WithSecondSite() Topology {
+	t = t.OrDefault()
+	first, second := Site{Name: "unibus"}, Site{Name: "second", LeafOf: "unibus"}
+	for _, n := range t.Nodes() {
+		if n.Spare {
+			second.Nodes = append(second.Nodes, n)
+		} else {
+			first.Nodes = append(first.Nodes, n)
+		}
+	}
+	if len(second.Nodes) > 0 {
+		t.Clusters = []Site{first, second}
+	}
+	return t
+}
+
+// Layout returns the topology by which the nodes are connected. It applies the default size, and SiteKey.
+func (s Spec) Layout() Topology {
+	if s.SiteKey != nil {
+		return s.Topology.WithSecondSite()
+	}
+	return s.Topology.OrDefault()
 }
 
 // BuildOf returns the build that a node runs initially.

@@ -57,12 +57,15 @@ func TestLinksAndMetaGroups(t *testing.T) {
 	}
 }
 
-func TestShortFormsOfATopology(t *testing.T) {
-	named := cluster.Spec{Size: 2, Spare: 1, Names: []cluster.NodeID{"a", "b"}}.Layout()
-	if !slices.Equal(named.Members(), []cluster.NodeID{"a", "b"}) || named.Between("a", "n3") != cluster.LinkRoute {
-		t.Errorf("with names and a spare node: %+v", named)
+func TestLayout(t *testing.T) {
+	if got := (cluster.Spec{}).Layout().Members(); !slices.Equal(got, []cluster.NodeID{"n1", "n2", "n3"}) {
+		t.Errorf("the default members are %v", got)
 	}
-	sites := cluster.Spec{Spare: 3, SiteKey: []byte("key")}.Layout()
+	spare := cluster.Spec{Topology: cluster.Single(2, 1)}.Layout()
+	if !slices.Equal(spare.Members(), []cluster.NodeID{"n1", "n2"}) || spare.Between("n1", "n3") != cluster.LinkRoute {
+		t.Errorf("with a spare node: %+v", spare)
+	}
+	sites := cluster.Spec{Topology: cluster.Single(3, 3), SiteKey: []byte("key")}.Layout()
 	if len(sites.Members()) != 3 || sites.Between("n1", "n4") != cluster.LinkLeaf || sites.Check() != nil {
 		t.Errorf("with a second site: %+v", sites)
 	}

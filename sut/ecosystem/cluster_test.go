@@ -111,8 +111,8 @@ func startBus() (*bus, error) {
 		}
 		return os.RemoveAll(b.dir)
 	}
-	b.Cluster, err = backend.NewCluster(ctx, cluster.Spec{RunID: "ecosystem", Name: "bus", Build: s, Size: size,
-		AdminKey: public, SystemKey: b.sysKey})
+	b.Cluster, err = backend.NewCluster(ctx, cluster.Spec{RunID: "ecosystem", Name: "bus", Build: s,
+		Topology: cluster.Single(size, 0), AdminKey: public, SystemKey: b.sysKey})
 	if err != nil {
 		return b, err
 	}

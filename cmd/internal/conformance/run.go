@@ -105,7 +105,8 @@ func (w workspace) runTests(ctx context.Context, builds [2]cluster.Build, tests 
 			for i, b := range builds {
 				// The deadlines in the tests assume nats-server's default: no fsync for each message.
 				sides[i] = &side{workspace: w, backend: backend, spec: cluster.Spec{RunID: "conformance",
-					Name: string(b.Kind), Build: b, Size: nodes, AdminKey: admin, PlainText: true, Sync: "2m0s"}}
+					Name: string(b.Kind), Build: b, Topology: cluster.Single(nodes, 0),
+					AdminKey: admin, PlainText: true, Sync: "2m0s"}}
 			}
 			for t := range queue {
 				began := time.Now()

@@ -164,7 +164,7 @@ func (p Plan) Check() error {
 
 func (p Plan) checkTopology() error {
 	// Check the topology as written, with defaults, and then with the spare nodes that the steps add (p.Layout).
-	top := cluster.Spec{Topology: p.Topology}.Layout()
+	top := p.Topology.OrDefault()
 	if err := top.Check(); err != nil {
 		return err
 	}

@@ -142,7 +142,7 @@ func (p Plan) writeGapClaim(stream string) reports.Claim {
 // recoveryClaim returns the engine's convergence claim with the plan's recovery deadline.
 func (p Plan) recoveryClaim(r *engine.Run) reports.Claim {
 	var c check.Converged
-	_ = json.Unmarshal(engine.Converged(r).Spec.Params, &c) // cannot fail: Params is an encoded check.Converged
+	_ = json.Unmarshal(engine.ConvergedWithSize(r).Spec.Params, &c) // cannot fail: Params is a check.Converged
 	c.MaxSeconds = p.recoveryTimeout().Seconds()
 	return engine.Claim("recovery", fmt.Sprintf("Within %v after each fault ends, all nodes are healthy and all "+
 		"replicas agree.",

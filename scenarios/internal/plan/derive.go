@@ -90,7 +90,7 @@ func neededCapabilities(s engine.StepSpec) []cluster.Capability {
 
 // Layout returns the topology extended with what the steps require: spare nodes for them to add, and DNS.
 func (p Plan) Layout() cluster.Topology {
-	t := cloneTopology(cluster.Spec{Topology: p.Topology}.Layout())
+	t := cloneTopology(p.Topology.OrDefault())
 	for _, s := range p.possibleSteps() {
 		r := requirementsOf(s)
 		t.DNS = t.DNS || r.DNS

@@ -61,7 +61,6 @@ func (p Plan) Scenario() engine.Scenario {
 		Needs:   distinct(caps),
 
 		Topology: p.Layout(),
-		Size:     len(p.Layout().Members()),
 		Cluster: engine.Cluster{
 			Builds:         p.builds(),
 			Accounts:       p.accounts(loads),
@@ -86,7 +85,7 @@ func (p Plan) Scenario() engine.Scenario {
 		s.Command = p.command
 	}
 	if p.Script != nil {
-		s.Cluster.Replicas = min(s.Size, cluster.DefaultSize)
+		s.Cluster.Replicas = min(len(s.Topology.Members()), cluster.DefaultSize)
 		return ScriptScenario(s, p.Script, p.saveScriptStep())
 	}
 	return s

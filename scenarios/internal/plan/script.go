@@ -69,7 +69,8 @@ func ScriptScenario(s engine.Scenario, sc *script.Script, first ...engine.Step) 
 		}
 		cs = slices.Concat(cs, WantedAnswerClaims(claimAnswers, *sc), expectationClaims(*sc))
 		// The last claims compare the replicas' files, for all streams that the script's clients have created.
-		return slices.Concat(append(cs, engine.Converged(r)), modelClaims(r, *sc), replicas.Files{Generated: true}.Claims(r))
+		return slices.Concat(append(cs, engine.ConvergedWithSize(r)), modelClaims(r, *sc),
+			replicas.Files{Generated: true}.Claims(r))
 	}
 	return s
 }

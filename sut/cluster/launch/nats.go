@@ -115,7 +115,7 @@ func (n Node) natsServer() (Command, error) {
 	s := cloneBlock(c.Settings)
 	n.addLogins(s, c)
 	n.identify(s)
-	if c.Resolver != nil && len(n.Spec.Topology.Clusters) > 0 {
+	if c.Resolver != nil {
 		s["resolver"] = cluster.Merged(c.Resolver, settings{"dir": path.Join(n.DataDir, "jwt")})
 	}
 	if n.TLS == nil {

@@ -78,10 +78,7 @@ func Check(s cluster.Spec) error {
 			return fmt.Errorf("%s is to run %s among nodes of %s: %w", n.ID, b, s.Build, cluster.ErrOtherKind)
 		}
 	}
-	if len(s.Topology.Clusters) == 0 {
-		return nil
-	}
-	return Supports(s.Build.Kind, t)
+	return Supports(s.Build.Kind, s.Topology.OrDefault()) // not the layout: membershipd supports a second site
 }
 
 // Supports returns why a program cannot have a topology.

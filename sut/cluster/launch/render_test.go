@@ -260,7 +260,7 @@ func content(t *testing.T, c launch.Command, path string) string {
 
 // TestSecondSite: the spare nodes know each other and where the first site listens, not its routes.
 func TestSecondSite(t *testing.T) {
-	spec := cluster.Spec{Size: 2, Spare: 2, SiteKey: []byte("seed")}
+	spec := cluster.Spec{Topology: cluster.Single(2, 2), SiteKey: []byte("seed")}
 	hosts := launch.Hosts(func(id cluster.NodeID) string { return string(id) })
 	first, second := []string{"n1:6222", "n2:6222"}, []string{"n3:6222", "n4:6222"}
 	for id, want := range map[cluster.NodeID]launch.Addresses{

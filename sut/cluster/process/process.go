@@ -7,7 +7,6 @@
 package process
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -119,7 +118,6 @@ func (b *Backend) NewCluster(ctx context.Context, spec cluster.Spec) (cluster.Cl
 	if runtime.GOOS == "windows" {
 		return nil, ErrWindows
 	}
-	spec.Size = cmp.Or(spec.Size, len(spec.Layout().Members()))
 	if err := checkSpec(spec); err != nil {
 		return nil, fmt.Errorf("create cluster: %w", err)
 	}
@@ -141,11 +139,8 @@ func (b *Backend) NewCluster(ctx context.Context, spec cluster.Spec) (cluster.Cl
 }
 
 func checkSpec(s cluster.Spec) error {
-	switch {
-	case s.RunID == "" || s.Name == "" || s.Build.Path == "":
+	if s.RunID == "" || s.Name == "" || s.Build.Path == "" {
 		return errors.New("the spec needs a run ID, a name and a build")
-	case s.Size < 1:
-		return fmt.Errorf("the size is %d, and must be at least 1", s.Size)
 	}
 	if err := launch.Check(s); err != nil {
 		return err

@@ -46,7 +46,7 @@ func TestDebianPackages(t *testing.T) {
 	}()
 	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)
 	defer cancel()
-	c, err := b.NewCluster(ctx, cluster.Spec{RunID: fmt.Sprintf("packages-%d", os.Getpid()), Name: "debian", Size: 3})
+	c, err := b.NewCluster(ctx, cluster.Spec{RunID: fmt.Sprintf("packages-%d", os.Getpid()), Name: "debian"})
 	if err != nil {
 		t.Fatal(err)
 	}

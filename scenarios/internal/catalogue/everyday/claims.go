@@ -50,7 +50,8 @@ func claims(r *engine.Run, phases []phase) (cs []reports.Claim) {
 	nodes := len(r.Plan.Nodes())
 	// Only membershipd repairs replicas. countRepairs (repairs.go) records these figures for each node and phase.
 	if selfHealing(r.Plan) {
-		cs = append(cs, engine.Converged(r), engine.ReplicasAgree(accountPrefix+"KV_"+settings, accountPrefix+"OBJ_"+files),
+		cs = append(cs, engine.ConvergedWithSize(r),
+			engine.ReplicasAgree(accountPrefix+"KV_"+settings, accountPrefix+"OBJ_"+files),
 			engine.Claim("no-healing", "Without a fault, no node resyncs a replica.", check.Measured{
 				Names: []string{repairsPrefix + noFault}, Nodes: nodes, Bounds: []check.Bound{check.AtMost("healings", 0)}}),
 			engine.Claim("no-operator", "No replica stays damaged, and no file is left for an operator to review.",

@@ -42,7 +42,7 @@ func Scenarios() []engine.Scenario {
 
 func fullScenario(name string, nodes int) engine.Scenario {
 	s := scenario(name, "node pauses, a broken link, a kill, a rolling restart and a full disk", allPhases)
-	s.Size = nodes
+	s.Topology = cluster.Single(nodes, 0)
 	s.Seconds = 330
 	s.Nightly = true
 	s.Cluster.PowerFS = true // the file system that injects disk faults, for the full disk

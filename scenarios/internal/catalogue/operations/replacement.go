@@ -36,7 +36,8 @@ const (
 func Replacement() engine.Scenario {
 	const kill = "kill"
 	return engine.Scenario{
-		Name: "replacement", Family: "replacement", Only: cluster.Membershipd, Nightly: true, Spare: 1, Seconds: 40,
+		Name: "replacement", Family: "replacement", Only: cluster.Membershipd, Nightly: true, Seconds: 40,
+		Topology: cluster.Single(cluster.DefaultSize, 1), // the spare node is the replacement
 		Doc: "'membershipd node replace' replaces a node with a new one, while the old node, the new node or the meta " +
 			"leader is killed: no acknowledged write is lost, and writes continue",
 		Needs: []cluster.Capability{cluster.CapLifecycle, cluster.CapMembers},

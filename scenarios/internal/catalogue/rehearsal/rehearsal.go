@@ -55,9 +55,10 @@ type hosts interface {
 func Scenario() engine.Scenario {
 	return engine.Scenario{
 		Name: "deploy-rehearsal", Family: "deploy-rehearsal", Only: cluster.Membershipd, Nightly: true,
-		SecondSite: true, Seconds: 900, Revision: safeDefaultsRevision,
-		Cluster: engine.Cluster{Replicas: 1},
-		Mode:    engine.Mode{SystemdHosts: true},
+		Seconds: 900, Revision: safeDefaultsRevision,
+		Topology: engine.TwoSites(),
+		Cluster:  engine.Cluster{Replicas: 1, SecondSite: true},
+		Mode:     engine.Mode{SystemdHosts: true},
 		Doc: "the deploy kit's commands work on hosts with systemd: installation, first start, users, scaling, " +
 			"upgrade, certificates, a failed host, a failed disk, single sign-on, secret rotation, adding and removing a " +
 			"node, a second site, backup and restore, and loss of quorum",

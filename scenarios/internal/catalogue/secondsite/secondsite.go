@@ -43,7 +43,9 @@ const (
 // Scenario mirrors the orders at a second site, kills the first site, and goes on at the second.
 func Scenario() engine.Scenario {
 	return engine.Scenario{
-		Name: "second-site", Family: "second-site", Only: cluster.Membershipd, Nightly: true, SecondSite: true, Seconds: 60,
+		Name: "second-site", Family: "second-site", Only: cluster.Membershipd, Nightly: true, Seconds: 60,
+		Topology: engine.TwoSites(),
+		Cluster:  engine.Cluster{SecondSite: true},
 		Doc: "a cluster at a second site mirrors a stream, and all nodes of the first site are killed at once: the mirror " +
 			"is promoted to replace the stream, and only the most recent messages may be lost",
 		Needs: []cluster.Capability{cluster.CapLifecycle, cluster.CapMembers},

@@ -88,14 +88,14 @@ func Scenario(x simulated.Exploration) engine.Scenario {
 			Accounts:       []string{workload.SystemAccount},
 			ServerSettings: variant.SettingsOf(x.Variant),
 		},
-		Observe: engine.Observe{Unsampled: true, DiskFaults: true},
-		Needs:   []cluster.Capability{cluster.CapLifecycle}, Size: x.Nodes,
+		Observe:  engine.Observe{Unsampled: true, DiskFaults: true},
+		Needs:    []cluster.Capability{cluster.CapLifecycle},
 		Finally:  writeLogins(x, true /* withSystem */),
 		Teardown: []engine.Step{leaks.Teardown()},
 	}
 	topology := variant.LayoutOf(x.Variant, x.Nodes)
-	if x.Topology != "" {
-		s.Topology, s.Size = topology, len(topology.Members())
+	if x.Topology != "" || x.Nodes != 0 {
+		s.Topology = topology
 	}
 	if x.Stage == StageScript {
 		if slices.Contains(x.Settings, variant.SecondAccount) {
@@ -123,7 +123,7 @@ func Scenario(x simulated.Exploration) engine.Scenario {
 		return runSteps(parts, x, []engine.Step{leaks.MeasureBaseline()}, last...)
 	}
 	s.Claims = func(r *engine.Run) []reports.Claim {
-		cs := []reports.Claim{engine.NoUnplannedExit(r), engine.Converged(r)}
+		cs := []reports.Claim{engine.NoUnplannedExit(r), engine.ConvergedWithSize(r)}
 		for _, p := range parts {
 			cs = slices.Concat(cs, p.claims(r), p.recoveryClaims(r))
 		}
@@ -154,7 +154,7 @@ func ScenarioOfPlan(p plan.Plan, x simulated.Exploration) engine.Scenario {
 	}
 	s.Claims = func(r *engine.Run) []reports.Claim {
 		return slices.Concat([]reports.Claim{engine.NoUnplannedExit(r)}, appClaims(p, r), p.DataClaims(r),
-			[]reports.Claim{engine.Converged(r)}, planPart.recoveryClaims(r))
+			[]reports.Claim{engine.ConvergedWithSize(r)}, planPart.recoveryClaims(r))
 	}
 	return s
 }

@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/unibus/unibus/scenarios/engine"
+	"github.com/unibus/unibus/sut/cluster"
 	"github.com/unibus/unibus/sut/cluster/process"
 	"github.com/unibus/unibus/sut/cluster/program"
 )
@@ -23,7 +24,8 @@ func TestAServerIsAboveItsLevelUntilItsStreamsAreDeleted(t *testing.T) {
 	must(err)
 	backend := process.New(process.Options{Dir: t.TempDir()})
 	defer func() { must(backend.Close()) }()
-	r, err := engine.Begin(ctx, engine.Scenario{Name: "leak", Size: 1}, engine.Settings{Backend: backend, Build: server,
+	oneNode := engine.Scenario{Name: "leak", Topology: cluster.Single(1, 0)}
+	r, err := engine.Begin(ctx, oneNode, engine.Settings{Backend: backend, Build: server,
 		RunID: "test", PlainText: true, Log: slog.New(slog.DiscardHandler)})
 	must(err)
 	must(r.Play(ctx, engine.StartAll(), engine.Converge("first start"), c.MeasureBaseline()))

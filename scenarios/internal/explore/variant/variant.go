@@ -50,7 +50,7 @@ func LayoutOf(v simulated.Variant, nodes int) cluster.Topology {
 			return t.Topology
 		}
 	}
-	return cluster.Spec{Size: nodes}.Layout()
+	return cluster.Single(cmp.Or(nodes, cluster.DefaultSize), 0)
 }
 
 // LastNode returns the last member of the first cluster. It is the node that is down when a run starts from the stage

@@ -46,7 +46,8 @@ func start(t *testing.T, name string, nodes int) *workload.Env {
 	must(t, err)
 	backend := process.New(process.Options{Dir: t.TempDir()})
 	t.Cleanup(func() { must(t, backend.Close()) })
-	c, err := backend.NewCluster(ctx, cluster.Spec{RunID: "test", Name: "generate", Build: server, Size: nodes,
+	c, err := backend.NewCluster(ctx, cluster.Spec{RunID: "test", Name: "generate", Build: server,
+		Topology: cluster.Single(nodes, 0),
 		AdminKey: id.Public(), SystemKey: operator.Public(), PlainText: true, Sync: "2m"})
 	must(t, err)
 	for _, n := range c.Nodes() {

@@ -233,7 +233,7 @@ func (b *specBuilder) checkPlace(key, place string) error {
 
 // topology returns the plan's topology, or the default cluster if the plan has none.
 func (b *specBuilder) topology() cluster.Topology {
-	return cluster.Spec{Topology: b.Context.Topology}.Layout()
+	return b.Context.Topology.OrDefault()
 }
 
 // siteOf returns the cluster named place, or the cluster that contains the node named place.

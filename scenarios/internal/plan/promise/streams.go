@@ -61,7 +61,7 @@ func (all streams) first(matches func(*stream) bool) *stream {
 	return nil
 }
 
-func (p Promises) layout() cluster.Topology { return cluster.Spec{Topology: p.Topology}.Layout() }
+func (p Promises) layout() cluster.Topology { return p.Topology.OrDefault() }
 
 // streamID identifies the stream that a client finds under the given name and account. at is the
 // cluster or node that the client is connected to.

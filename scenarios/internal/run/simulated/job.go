@@ -85,7 +85,7 @@ func ReadJob() (job Job, err error) {
 }
 
 // Nodes lists the nodes that have a machine, in the order of the machines.
-func (j Job) Nodes() []cluster.NodeSpec { return cluster.Spec{Topology: j.Topology}.Layout().Nodes() }
+func (j Job) Nodes() []cluster.NodeSpec { return j.Topology.OrDefault().Nodes() }
 
 // An Exploration is a scenario whose faults come from outside the simulation: see package explore.
 type Exploration struct {

@@ -7,7 +7,6 @@
 package inside
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -82,7 +81,6 @@ func (Backend) Close() error { return nil }
 
 // NewCluster empties the machines and writes their configuration. No daemon runs yet.
 func (b Backend) NewCluster(ctx context.Context, spec cluster.Spec) (cluster.Cluster, error) {
-	spec.Size = cmp.Or(spec.Size, len(spec.Layout().Members()))
 	c := &machines{spec: spec, workstation: machine(b.Nodes + 1)}
 	if err := c.prepare(ctx, b.Nodes); err != nil {
 		return nil, fmt.Errorf("create cluster %s: %w", spec.Name, err)
