@@ -1,69 +1,69 @@
-// Package engine runs scenarios: it starts a cluster, puts traffic on it, injects faults, reads
-// everything back and has the evidence judged.
+// Package engine runs scenarios: it starts a cluster, puts traffic on it, injects faults, reads all data back and has
+// the recorded history checked.
 //
 //	steps ──> faults ──> cluster            what is done
 //	  │                     │
 //	  └──> workload ──> history.Recorder    what is observed
 //	                        │
-//	          seal ──> judge ──> report     evidence, verdict
+//	          seal ──> check ──> report     evidence, verdict
 //
-// A [Scenario] is a value. Its steps come from the functions of this package ([StartAll], [Inject],
-// [Converge], ...), from data ([Compile]), or are its own ([Do]). Its claims are judged from the
-// recorded history, after the cluster is gone. Package traffic has the usual workloads and the
-// claims about them; package enginetest checks a scenario without a cluster.
+// Start with [Scenario]. Its steps come from this package's functions ([StartAll], [Inject], [Converge] and so on),
+// from data ([Compile]), or from the scenario's own code ([Do]). Package traffic has the usual workloads and the claims
+// about them. Package enginetest checks a scenario without a cluster.
 package engine
 
 import (
-	"context"
 	"fmt"
-	"hash/fnv"
-	"math/rand/v2"
-	"slices"
-	"strconv"
-	"strings"
 	"time"
 
 	"github.com/unibus/unibus/reports"
-	"github.com/unibus/unibus/scenarios/workload"
 	"github.com/unibus/unibus/sut/cluster"
 )
 
-// Scenario is what is done to one cluster, and what must hold. Its nodes are n1, n2 and so on.
+// A Scenario is one test of a cluster. Its steps act on the cluster: they start nodes and clients, inject faults and
+// wait. Meanwhile the engine records a history of every client operation, health poll and fault. Its claims are
+// statements such as "no acknowledged write is lost", which are checked against that history after the cluster is
+// gone. The history and the verdicts are stored in a folder, the run's bundle.
+//
+// The cluster runs the build under test, which is either plain nats-server or membershipd, a daemon that embeds
+// nats-server. A backend provides the nodes, as processes, containers or simulated machines. The user chooses both for
+// all scenarios of a run, in [Settings].
+//
+// Name, Family, Doc, Seconds, Needs, Steps and Claims are required. The zero values of the other fields describe an
+// ordinary test of three nodes, named n1, n2 and n3.
 type Scenario struct {
-	Name   string // unique; also the name of the bundle's folder
-	Family string // several scenarios can be selected by their family
-	Doc    string // one sentence: what is done, then what must hold
+	Name   string // unique; selects the scenario on the command line, and names its bundle
+	Family string // selects related scenarios together
+	Doc    string // one sentence: what is done, and then what must hold
 
-	// Steps plans the run. It is called once, before the cluster is created.
+	// Steps returns the steps to run, in order. It is called before the cluster exists, and must take every random
+	// choice from p.Rand, so that a seed repeats the run.
 	Steps func(p *Plan) []Step
-	// Finally follows once faults are healed and clients have left, also if the steps ended early.
+	// Finally runs after the faults have ended and the clients have stopped, even if the steps ended early.
 	Finally []Step
-	// Teardown follows if all steps were done, once the stores have been read. It may destroy data.
+	// Teardown runs last, and only if all steps ran. The nodes' stores have been read by then, so it may destroy data.
 	Teardown []Step
-	// Claims is called after the last step, and by steps of the catalogue that wait for evidence.
+	// Claims returns the claims to check. It is called after Steps, and may be called many times: by steps that wait
+	// for evidence, at the end of the run, and by 'chaos gate' when it checks a stored bundle.
 	Claims func(r *Run) []reports.Claim
-	// Revision is raised when a released scenario gets steps that change its claims. The evidence records it, so that
-	// the gate can still derive the claims of an older run. Steps and Claims read it from [Plan.Revision].
+	// Revision must be raised when the claims of a released scenario change. Each bundle records it. Steps and Claims
+	// read it from [Plan.Revision], so that they can still derive the claims of an older bundle.
 	Revision int
-
-	Seconds int                  // expected duration: the longest scenarios start first
-	Needs   []cluster.Capability // without these the scenario is reported as not run
-	Only    cluster.Kind         // the one kind of build that it applies to; "" for all
-	Nightly bool                 // it runs only when it is named, and in full runs
-
-	// Topology is the shape of the deployment.
-	Topology cluster.Topology
-
-	// Command is what a reader types to run the same plan again; nil for [Settings.Command].
+	// Command returns the command line that reports show for repeating the run. nil means [Settings.Command].
 	Command func(set Settings) string
 
-	Load Load
+	Seconds int                  // the expected duration, by which the longest scenarios are started first
+	Load    Load                 // decides how many other scenarios may run in parallel
+	Nightly bool                 // leaves the scenario out unless it is named, or the run is a full one
+	Needs   []cluster.Capability // on a backend that lacks one, the scenario is reported as not run
+	Only    cluster.Kind         // restricts the scenario to membershipd or to nats-server; "" for both
 
-	Cluster Cluster
-
-	Mode Mode
-
-	Observe Observe
+	// Topology lists the nodes, and the clusters that they form. For example, cluster.Single(5, 1) is one cluster of
+	// five members and a spare node that can join later. The zero value is one cluster of three.
+	Topology cluster.Topology
+	Cluster  Cluster // how the nodes are configured
+	Mode     Mode    // whether the scenario tests something other than a cluster of the build under test
+	Observe  Observe // how the engine watches the run, and what it accepts as normal
 }
 
 // Load says how much of the test machine a scenario's cluster needs.
@@ -176,7 +176,7 @@ func (s Scenario) Layout() cluster.Topology {
 	return s.Topology.OrDefault()
 }
 
-// Variant tells the bundle of a negative control from the others.
+// Variant returns the label that distinguishes a negative control's bundle: "nats-server", or "" for other scenarios.
 func (s Scenario) Variant() string {
 	if s.Mode.NegativeControl {
 		return string(cluster.NATSServer)
@@ -184,87 +184,8 @@ func (s Scenario) Variant() string {
 	return ""
 }
 
-// DefaultKind is the kind of build that runs test by default.
-const DefaultKind = cluster.Membershipd
-
-// Plan is what is known before the first step. The same seed gives the same plan.
-type Plan struct {
-	Kind cluster.Kind
-	Seed uint64     // the scenario's own, derived from the run's
-	Rand *rand.Rand // draws victims, orders and times; only steps in sequence may use it
-	Full bool       // every case instead of a sample
-	RandomFaults
-
-	Topology cluster.Topology // see [Scenario.Layout]
-	Revision int              // see [Scenario.Revision]; lower than the scenario's when an older run is checked
-}
-
-// Server describes the program under test.
-func (p *Plan) Server() cluster.Server { return p.Kind.Server() }
-
-// Nodes lists the nodes that are members at the start.
-func (p *Plan) Nodes() []cluster.NodeID { return p.Topology.OrDefault().Members() }
-
-// Others lists the nodes of [Plan.Nodes] but these.
-func (p *Plan) Others(ids ...cluster.NodeID) []cluster.NodeID { return except(p.Nodes(), ids) }
-
-func except(all, ids []cluster.NodeID) []cluster.NodeID {
-	return slices.DeleteFunc(all, func(id cluster.NodeID) bool { return slices.Contains(ids, id) })
-}
-
-// ShuffledNodes lists the nodes in an order that the seed chooses.
-func (p *Plan) ShuffledNodes() []cluster.NodeID {
-	ids := p.Nodes()
-	p.Rand.Shuffle(len(ids), func(i, j int) { ids[i], ids[j] = ids[j], ids[i] })
-	return ids
-}
-
-// Step is one action of a scenario.
-type Step struct {
-	Name string // shown while the step runs
-	Kind StepKind
-	Do   func(ctx context.Context, r *Run) error
-	// What claims depend on: the fault that the step injects, "kill", and the clients that it starts.
-	Fault   string
-	Clients []workload.Workload
-
-	// Spec is the step as data. Its Verb is "" for a step that [Do] has made.
-	Spec StepSpec
-
-	follows  bool          // on a time line it waits for the step before it
-	accounts []string      // of its clients
-	limit    time.Duration // of a wait for a condition; 0 for other steps
-}
-
-// StepKind tells apart the steps that claims refer to or count.
-type StepKind string
-
-// Kinds of steps.
-const (
-	KindMark     StepKind = "mark"     // see [Mark]
-	KindConverge StepKind = "converge" // see [Converge]
-	KindInject   StepKind = "inject"   // see [Inject]
-)
-
-// Do is a step that a scenario defines itself. An error means that the harness failed, and the
-// verdict is inconclusive. Use [ClusterFailed] for an error that is the cluster's: the steps end
-// there too, and the claims decide.
-func Do(name string, do func(ctx context.Context, r *Run) error) Step {
-	return Step{Name: name, Do: do}
-}
-
-// NewPlan derives a scenario's own seed, so that the choices of one scenario do not depend on the
-// others.
-func NewPlan(s Scenario, kind cluster.Kind, seed uint64, full bool, random RandomFaults) *Plan {
-	h := fnv.New64a()
-	_, _ = fmt.Fprintf(h, "%s/%s/%d", s.Name, s.Variant(), seed) // a hash accepts every write
-	own := h.Sum64()
-	return &Plan{Kind: kind, Seed: own, Rand: rand.New(rand.NewPCG(own, seed)), Full: full, RandomFaults: random,
-		Revision: s.Revision, Topology: s.Layout()}
-}
-
-// Applies returns why a scenario cannot run against this kind of build with these capabilities, or
-// "".
+// Applies returns "" if the scenario can run against this kind of build on a backend with these capabilities.
+// Otherwise it returns the reason why not.
 func (s Scenario) Applies(kind cluster.Kind, have cluster.Capabilities) string {
 	if s.Mode.NegativeControl {
 		kind = cluster.NATSServer
@@ -278,47 +199,4 @@ func (s Scenario) Applies(kind cluster.Kind, have cluster.Capabilities) string {
 		}
 	}
 	return ""
-}
-
-// maxRandomFaults bounds RandomFaults.For.
-const maxRandomFaults = 24 * time.Hour
-
-// RandomFaults shapes the plan of a scenario that draws its faults from the seed. Other scenarios
-// ignore it.
-type RandomFaults struct {
-	For             time.Duration `json:"for,omitempty"` // about how long faults are injected; 0 means a minute
-	AllowQuorumLoss bool          `json:"allow_quorum_loss,omitempty"`
-	OnlyFaults      []int         `json:"only_faults,omitempty"` // their numbers in the plan, from 1; empty for all
-}
-
-// Check validates the settings.
-func (f RandomFaults) Check() error {
-	if f.For < 0 || f.For > maxRandomFaults {
-		return fmt.Errorf("the duration %v is out of range: it must be from 0 to %v", f.For, maxRandomFaults)
-	}
-	for _, n := range f.OnlyFaults {
-		if n < 1 {
-			return fmt.Errorf("there is no fault %d: faults are numbered from 1", n)
-		}
-	}
-	return nil
-}
-
-// Flags are the variables of make that repeat the plan, each after a space.
-func (f RandomFaults) Flags() string {
-	var b strings.Builder
-	if f.For > 0 {
-		fmt.Fprintf(&b, " FOR=%v", f.For)
-	}
-	if f.AllowQuorumLoss {
-		b.WriteString(" ALLOW_QUORUM_LOSS=1")
-	}
-	if len(f.OnlyFaults) > 0 {
-		var ns []string
-		for _, n := range f.OnlyFaults {
-			ns = append(ns, strconv.Itoa(n))
-		}
-		b.WriteString(" ONLY_FAULTS=" + strings.Join(ns, ","))
-	}
-	return b.String()
 }
