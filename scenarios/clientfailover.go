@@ -58,8 +58,8 @@ func fastGapsAfterFreeze(r *engine.Run) fastGaps {
 const (
 	// clientsPerKind is one client for each node. There are twice as many publishers.
 	clientsPerKind = 3
-	// strandedAfter is how long before a fault ends each client must have had its last success. A client that has
-	// none in that time has not failed over.
+	// strandedAfter applies at the end of a fault: a client that has had no success for this long has not failed
+	// over, even if its gap is still within the limit.
 	strandedAfter = 5 * time.Second
 )
 

@@ -22,8 +22,9 @@ import (
 // The steps record a history, in which a mark names a moment. The claims are checked against that history after the
 // run, each over the whole run or over the window between two marks. Each of the three outages has these marks:
 //
-//	kill both ── lost ── 12 s ── first-back ── restart one ── second-back ── restart the other
-//	               └─ no acks, not ready ─┘└───── writes resume ─────┘
+//	"lost"         both nodes are dead; from here on, no acks and no readiness
+//	"first-back"   one node restarts; writes must resume
+//	"second-back"  the other node restarts
 
 // noQuorumFor is how long both nodes stay down. It outlasts nats-server's election timeout of 4 to 9 s, and the 5 s
 // that the survivor has to notice the loss.
