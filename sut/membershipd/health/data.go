@@ -1,6 +1,10 @@
 package health
 
-import "time"
+import (
+	"strconv"
+	"strings"
+	"time"
+)
 
 const (
 	// CensusLimit is for the start of the last look at all streams and consumers.
@@ -34,11 +38,24 @@ type List struct {
 	First []string `json:"first,omitempty"`
 }
 
-// Add counts one more. It calls describe only if the list has room.
+// Add counts one more. It calls describe only if the list has room. Descriptions contain names that users chose, so Add
+// escapes the characters that could control an operator's terminal.
 func (l *List) Add(describe func() string) {
 	if l.Count++; len(l.First) < listed {
-		l.First = append(l.First, describe())
+		l.First = append(l.First, escapeControls(describe()))
 	}
+}
+
+func escapeControls(s string) string {
+	var escaped strings.Builder
+	for _, r := range s {
+		if strconv.IsPrint(r) {
+			escaped.WriteRune(r)
+		} else {
+			escaped.WriteString(strings.Trim(strconv.QuoteRune(r), "'"))
+		}
+	}
+	return escaped.String()
 }
 
 // DataFacts is the last look at all streams and consumers.

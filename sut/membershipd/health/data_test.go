@@ -55,3 +55,11 @@ func TestJudgeLimit(t *testing.T) {
 		}
 	}
 }
+
+func TestAListEscapesOnlyControlCharacters(t *testing.T) {
+	var list health.List
+	list.Add(func() string { return "stream BUS/Büro\x1b[2J\n\u202e: run \"membershipd resolve\"" })
+	if want := `stream BUS/Büro\x1b[2J\n\u202e: run "membershipd resolve"`; list.First[0] != want {
+		t.Errorf("got %q, want %q", list.First[0], want)
+	}
+}

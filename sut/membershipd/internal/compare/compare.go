@@ -5,8 +5,6 @@ import (
 	"fmt"
 	"log/slog"
 	"slices"
-	"strconv"
-	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -225,7 +223,7 @@ func (c *Comparer) Status() (s health.Replicas) {
 	c.listDifferences(&s.Differ, includeIgnoredByHealthz)
 	c.withLock(func() { s.Healed = c.resynced })
 	for _, path := range c.QuarantineDir.Files() {
-		s.Kept.Add(func() string { return escape(path) })
+		s.Kept.Add(func() string { return path })
 	}
 	return s
 }
@@ -238,16 +236,10 @@ func (c *Comparer) listDifferences(l *health.List, includeIgnoredByHealthz bool)
 	defer c.mu.Unlock()
 	for _, r := range c.replicas {
 		if f := r.finding; f != nil && (includeIgnoredByHealthz || !f.ignoredByHealthz) {
-			l.Add(func() string { return r.name + ": differs from other replicas " + f.location + "; " + escape(f.status) })
+			l.Add(func() string { return r.name + ": differs from other replicas " + f.location + "; " + f.status })
 		}
 	}
 	if c.metaFork.forked.Load() {
 		l.Add(func() string { return metaForkedMessage })
 	}
-}
-
-// escape escapes control characters, so that user-chosen names are safe to print on a terminal.
-func escape(s string) string {
-	q := strconv.Quote(s)
-	return strings.ReplaceAll(q[1:len(q)-1], `\"`, `"`) // a suggested shell command needs its quotes
 }

@@ -174,7 +174,7 @@ func (c *Comparer) refreshReplicas() {
 }
 
 func newReplica(a seam.Asset, m seam.Member, stream *replica) *replica {
-	r := &replica{Member: m, asset: a, stream: stream, name: escape(a.Name()), due: true}
+	r := &replica{Member: m, asset: a, stream: stream, name: a.Name(), due: true}
 	s := r.state()
 	r.lastSample.lastSeq = s.LastSeq
 	// Estimate where the tail begins from the average message size.

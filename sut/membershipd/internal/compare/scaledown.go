@@ -73,7 +73,7 @@ func (c *Comparer) GuardScaleDowns(ctx context.Context) error {
 				call.Proceed()
 				return
 			}
-			c.Log.Warn("a scale-down is refused", "what", escape(current.Name()), "error", err)
+			c.Log.Warn("a scale-down is refused", "what", current.Name(), "error", err)
 			apiErr := *server.NewJSClusterNotAvailError()
 			apiErr.Description = fmt.Sprintf("cannot scale down to one replica safely: %v; nothing has changed, try again",
 				err)

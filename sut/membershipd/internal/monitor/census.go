@@ -7,7 +7,6 @@ import (
 	"log/slog"
 	"maps"
 	"slices"
-	"strconv"
 	"sync/atomic"
 	"time"
 
@@ -168,17 +167,17 @@ func (c *Census) survey(js source, assets []seam.Asset, up map[string]bool, now 
 		}
 		p.set(js, a.Peers, c.self, up)
 		if p.noQuorum() {
-			d.NoQuorum.Add(func() string { return a.PrintableName() + ": " + p.describeOutage() })
+			d.NoQuorum.Add(func() string { return a.Name() + ": " + p.describeOutage() })
 		}
 		voters := len(a.Peers)
 		if slices.Contains(a.Peers, c.self) {
 			voters = c.examine(&d, c.trackOf(a), a, js.Replica(a), &p, now)
 			if voters < safeReplicas {
-				onlyHere.Add(func() string { return a.PrintableName() })
+				onlyHere.Add(a.Name)
 			}
 		}
 		if voters < safeReplicas {
-			d.Unreplicated.Add(func() string { return a.PrintableName() + ": " + p.describeReplication(voters) })
+			d.Unreplicated.Add(func() string { return a.Name() + ": " + p.describeReplication(voters) })
 		}
 	}
 	d.OnlyHere, d.OnlyHereCount = onlyHere.First, onlyHere.Count
@@ -221,9 +220,9 @@ func (c *Census) examine(d *health.Data, t *track, a seam.Asset, r seam.ReplicaS
 	case wasWhole && lostOnlyPeer && (v == leaderless || v == behind):
 		t.verdict = whole // the other replica is down, and has committed nothing without this one
 	case v == leaderless && !p.noQuorum():
-		d.Leaderless.Add(func() string { return a.PrintableName() + ": no leader" })
+		d.Leaderless.Add(func() string { return a.Name() + ": no leader" })
 	default:
-		d.Behind.Add(func() string { return a.PrintableName() + ": " + t.describe(r) })
+		d.Behind.Add(func() string { return a.Name() + ": " + t.describe(r) })
 	}
 	if r.Node != nil && v == whole {
 		return min(len(a.Peers), len(r.Node.VotingPeerNames()))
@@ -250,9 +249,4 @@ func isEphemeral(a seam.Asset) bool {
 		return false
 	}
 	return c.AckPolicy == server.AckNone || c.InactiveThreshold <= ephemeralLife
-}
-
-func escape(s string) string {
-	q := strconv.Quote(s)
-	return q[1 : len(q)-1]
 }

@@ -99,7 +99,7 @@ func state(r seam.ReplicaStatus, replicated bool) verdict {
 func (t *track) describe(r seam.ReplicaStatus) string {
 	switch t.verdict {
 	case failed:
-		return "this node's replica has failed: " + escape(r.Err.Error())
+		return "this node's replica has failed: " + r.Err.Error()
 	case absent:
 		return "this node's replica has not started"
 	case leaderless:

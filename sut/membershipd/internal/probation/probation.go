@@ -271,7 +271,7 @@ func (mgr *Manager) Amend(d *health.Data) {
 	d.Behind.First = slices.Clip(d.Behind.First) // the caller shares the array
 	for _, r := range waiting {
 		if r.overdue.Load() {
-			d.Behind.Add(func() string { return r.asset.PrintableName() + ": " + overdueReason })
+			d.Behind.Add(func() string { return r.asset.Name() + ": " + overdueReason })
 		}
 	}
 	if d.Behind.Count+d.Leaderless.Count == 0 && len(waiting) > 0 {

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"maps"
 	"slices"
-	"strconv"
 	"strings"
 	"time"
 
@@ -32,12 +31,6 @@ func (a Asset) Name() string {
 		return "consumer " + a.Account + "/" + a.Stream + "/" + a.ConsumerName
 	}
 	return "stream " + a.Account + "/" + a.Stream
-}
-
-// PrintableName is like Name, but escapes the names, which users chose, so that they cannot control a terminal.
-func (a Asset) PrintableName() string {
-	quoted := strconv.Quote(a.Name())
-	return quoted[1 : len(quoted)-1]
 }
 
 // Assets returns the assets of all accounts on all servers, in sorted order and with streams before consumers.
