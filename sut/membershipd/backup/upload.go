@@ -83,11 +83,27 @@ func confirmUpload(ctx context.Context, c *control.Client, stream, subject strin
 
 // awaitStall returns when ctx ends, or when readLag has shown no change for responseTimeout.
 func awaitStall(ctx context.Context, readLag func() (uint64, error)) {
-	var previous uint64
-	for progressAt := time.Now(); time.Since(progressAt) < responseTimeout && await.Sleep(ctx, silenceBeforeCheck); {
-		if lag, err := readLag(); err == nil && lag != previous {
-			previous = lag
-			progressAt = time.Now()
+	progress := newLagProgress()
+	for !progress.stalledFor(responseTimeout) && await.Sleep(ctx, silenceBeforeCheck) {
+		if lag, err := readLag(); err == nil {
+			progress.observe(lag)
 		}
 	}
 }
+
+// lagProgress tells whether a stream's replicas are still catching up. Any change of their lag counts as progress.
+type lagProgress struct {
+	lag       uint64
+	changedAt time.Time
+}
+
+func newLagProgress() *lagProgress { return &lagProgress{changedAt: time.Now()} }
+
+func (p *lagProgress) observe(lag uint64) {
+	if lag != p.lag {
+		p.lag = lag
+		p.changedAt = time.Now()
+	}
+}
+
+func (p *lagProgress) stalledFor(limit time.Duration) bool { return time.Since(p.changedAt) >= limit }
