@@ -72,11 +72,13 @@ type batch struct {
 	// rollup messages after a subject's last ordinary message, because a rollup replaces the subject's messages.
 	// For example, two publishes to a subject and then a rollup count 3 in subjects, and 2 here.
 	limitedCounts subjectCounts
-	uncounted     bool    // a message arrived while serverMiscounts was false
-	writes        []write // for the wildcardChecker
-	unchecked     bool    // a message with a wildcard condition did not fit into writes
-	writesSize    int     // estimated memory of writes, in bytes
-	lastActive    time.Time
+	countsMissing bool // a message arrived while serverMiscounts was false, so subjects and limitedCounts lack it
+
+	writes           []write // for the wildcardChecker
+	writesSize       int     // estimated memory of writes, in bytes
+	conditionDropped bool    // a message with a wildcard condition did not fit into writes
+
+	lastActive time.Time
 }
 
 // trackBatches starts tracking a stream's batches if one of the workarounds applies. Storage limits are
@@ -143,7 +145,7 @@ func (b *batchTracker) stage(id string, m seam.Arrival, added growth) {
 	}
 	staged.bytes += added.bytes
 	staged.lastActive = time.Now()
-	staged.uncounted = staged.uncounted || added.subjects == nil
+	staged.countsMissing = staged.countsMissing || added.subjects == nil
 	staged.record(writeOf(m))
 	for subject := range added.subjects {
 		staged.subjects[subject]++
@@ -195,12 +197,15 @@ func (b *batchTracker) commit(id string, m seam.Arrival, config *server.StreamCo
 // checkCommit returns the error with which to refuse a batch, or nil. staged is nil if the batch is not tracked.
 func (b *batchTracker) checkCommit(staged *batch, m seam.Arrival, config *server.StreamConfig) *server.ApiError {
 	miscounts := b.serverMiscounts(config)
-	switch {
-	// The batch, or its part from before a configuration update, cannot be checked, but the server might store it.
-	case staged == nil && (b.overflowed || miscounts), staged != nil && miscounts && staged.uncounted:
-		return server.NewJSAtomicPublishIncompleteBatchError()
-	case staged == nil:
+	if staged == nil {
+		if b.overflowed || miscounts { // the batch cannot be checked, but the server might store it
+			return server.NewJSAtomicPublishIncompleteBatchError()
+		}
 		return nil
+	}
+	switch {
+	case miscounts && staged.countsMissing: // the batch began before a configuration update
+		return server.NewJSAtomicPublishIncompleteBatchError()
 	// A source's messages bypass the inbound queue, so they cannot be counted.
 	case miscounts && staged.repeatsSourcedSubject(config):
 		b.guard.workarounds.Count(workaround.BatchEvicts)
@@ -208,7 +213,7 @@ func (b *batchTracker) checkCommit(staged *batch, m seam.Arrival, config *server
 	case miscounts && b.exceedsSubjectLimit(staged, m, uint64(config.MaxMsgsPer)): //nolint:gosec // it is positive
 		b.guard.workarounds.Count(workaround.BatchEvicts)
 		return server.NewJSStreamStoreFailedError(server.ErrMaxMsgsPerSubject)
-	case staged.unchecked && config.Replicas > 1:
+	case staged.conditionDropped && config.Replicas > 1:
 		return server.NewJSStreamStoreFailedError(errSubjectsTooLong)
 	case !b.fits(config, b.queuedBytes+staged.bytes):
 		b.guard.workarounds.Count(workaround.BatchAtLimit)
@@ -235,7 +240,7 @@ func (x *batch) record(w write) {
 	if x.writes[len(x.writes)-1] != unrecordedWrites {
 		x.writes = append(x.writes, unrecordedWrites)
 	}
-	x.unchecked = x.unchecked || w.wildcard != ""
+	x.conditionDropped = x.conditionDropped || w.wildcard != ""
 }
 
 // repeatsSourcedSubject reports whether the batch has several messages on a subject that a source may write too.
