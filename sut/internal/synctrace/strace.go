@@ -9,7 +9,7 @@
 //		})
 //	}
 //
-// The rules are those of POSIX: a sync of a file covers only its content, and a sync of a directory only its entries.
+// The checks follow POSIX: a sync of a file covers only its content, and a sync of a directory only its entries.
 package synctrace
 
 import (

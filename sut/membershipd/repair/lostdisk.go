@@ -21,9 +21,14 @@ const firstPatience = 100 * time.Millisecond
 type raftLogs struct {
 	Members []string                  `json:"members,omitempty"` // the [store.PeerID] of each node that it knows
 	Ends    map[string]store.Position `json:"ends,omitempty"`    // by name, without the empty logs
-	// Reaches names the running nodes to which the node has a route, if it has a meta leader. Earlier releases omit it.
+	// Reaches names the running nodes to which the node has a route. Only a node that has caught up with a meta leader
+	// fills it in, and earlier releases never do.
 	Reaches []string `json:"reaches,omitempty"`
 }
+
+// followsMetaLeader reports whether the answering node is part of a running cluster. Such a node has a route to at
+// least one other node, because a meta leader needs a majority.
+func (l raftLogs) followsMetaLeader() bool { return len(l.Reaches) > 0 }
 
 // WaitUntilReplicated holds back a node that has lost its disk. It returns false if ctx ended first.
 //
@@ -75,7 +80,7 @@ func (g *Guard) silentNodesAreAway(said []answer, size int) bool {
 		if slices.ContainsFunc(a.Reaches, func(node string) bool { return !heard[node] }) {
 			return false
 		}
-		if len(a.Reaches) > 0 {
+		if a.followsMetaLeader() {
 			running++
 		}
 	}

@@ -106,8 +106,8 @@ func (mgr *Manager) OnMisorderedUpdate(account string, localReplica seam.Machine
 		return
 	}
 	r, _ := mgr.beginProbation(account, localReplica)
-	// restart demands a new comparison. It fails if the probation is already ending; then wait, and begin a new one.
-	for r.missedUpdate.Store(true); !r.restart(); r.missedUpdate.Store(true) {
+	// If the probation is already ending, wait and begin a new one.
+	for !r.restartAfterMissedUpdate() {
 		<-r.done
 		r, _ = mgr.beginProbation(account, localReplica)
 	}

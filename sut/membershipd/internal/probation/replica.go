@@ -98,9 +98,10 @@ func (mgr *Manager) beginProbation(account string, m seam.Machine) (r *replica, 
 	return registered, registered == r
 }
 
-// restart discards any result other than Differs, so that the replica needs a new comparison. It returns false if it
-// is too late, because the probation is already ending.
-func (r *replica) restart() bool {
+// restartAfterMissedUpdate discards any result other than Differs, so that the replica needs a new comparison. It
+// returns false if it is too late, because the probation is already ending.
+func (r *replica) restartAfterMissedUpdate() bool {
+	r.missedUpdate.Store(true)
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.startedAt = time.Now()

@@ -11,7 +11,7 @@ func TestARestartNeedsANewComparison(t *testing.T) {
 	agrees := func(time.Time) bool { return r.result() == Agrees }
 
 	r.recordResult(earlier, Agrees)
-	if r.endIf(func(since time.Time) bool { return agrees(since) && r.restart() }) {
+	if r.endIf(func(since time.Time) bool { return agrees(since) && r.restartAfterMissedUpdate() }) {
 		t.Fatal("the probation ends although it was restarted during the decision")
 	}
 	r.recordResult(earlier, Agrees)
@@ -22,7 +22,7 @@ func TestARestartNeedsANewComparison(t *testing.T) {
 	if !r.endIf(agrees) || r.endIf(agrees) {
 		t.Fatal("a new comparison does not end the probation exactly once")
 	}
-	if r.restart() {
+	if r.restartAfterMissedUpdate() {
 		t.Error("a probation restarts during its release")
 	}
 }

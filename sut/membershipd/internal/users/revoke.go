@@ -54,7 +54,8 @@ type revocations struct {
 	deletions deletions
 }
 
-// A revocation's Streams are those whose consumers have yet to be confirmed. revocations.mu guards all fields.
+// A revocation lists the streams on which a user's consumers are not yet confirmed to have stopped. revocations.mu
+// guards all fields.
 type revocation struct {
 	access.Effect
 	taken   bool          // a sweep has begun since the change
