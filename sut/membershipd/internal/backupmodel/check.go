@@ -35,10 +35,13 @@ type violation struct {
 	problem   problem
 	item, got string
 	want      []string
+	// refused counts the item's requests that were answered with an error. If an item is lost although a removal was
+	// refused, suspect that the server executed the removal anyway.
+	refused int
 }
 
 func (v violation) String() string {
-	return fmt.Sprintf("%s is %q, want one of %q", v.item, v.got, v.want)
+	return fmt.Sprintf("%s is %q, want one of %q (refused requests: %d)", v.item, v.got, v.want, v.refused)
 }
 
 // check returns the items for which none of the copies has a value that the history allows during p. It needs at
@@ -57,11 +60,17 @@ func check(h history, p period, copies ...contents) []violation {
 	}
 	var violations []violation
 	for _, item := range slices.Sorted(maps.Keys(items)) {
-		want := possibleValues(requestsFor(item, byTarget), p)
+		requests := requestsFor(item, byTarget)
+		want := possibleValues(requests, p)
 		if slices.ContainsFunc(copies, func(c contents) bool { return slices.Contains(want, c[item]) }) {
 			continue
 		}
 		v := violation{problem: wrongValue, item: item, got: items[item], want: want}
+		for _, r := range requests {
+			if r.outcome == refused {
+				v.refused++
+			}
+		}
 		wasWritten := slices.ContainsFunc(byTarget[item], func(r request) bool {
 			return r.value == v.got && r.outcome != refused
 		})
