@@ -67,13 +67,14 @@ var loads = []load{
 	{name: "watch", doc: "create and delete the consumer of a watcher, with 8 clients",
 		clients: 8, streams: 1, syncs: 2, config: config{Replicas: 3}, setUp: load.watchers},
 	{name: "r1", doc: "publish, with one replica",
-		clients: manyClients, streams: 1, syncs: 1, config: config{}, setUp: load.publishers},
+		clients: manyClients, streams: 1, syncs: 1, config: config{Replicas: 1}, setUp: load.publishers},
 	{name: "r1-one-client", doc: "one-client, with one replica",
-		clients: 1, streams: 1, syncs: 1, config: config{}, setUp: load.publishers},
+		clients: 1, streams: 1, syncs: 1, config: config{Replicas: 1}, setUp: load.publishers},
 	{name: "r1-kv", doc: "kv, with one replica",
-		clients: manyClients, streams: 1, syncs: 1, config: config{MaxMsgsPerSubject: 1}, setUp: load.publishers},
+		clients: manyClients, streams: 1, syncs: 1, config: config{Replicas: 1, MaxMsgsPerSubject: 1},
+		setUp: load.publishers},
 	{name: "r1-queue", doc: "queue, with one replica",
-		clients: manyClients, streams: 1, syncs: 2, config: config{Retention: jetstream.WorkQueuePolicy},
+		clients: manyClients, streams: 1, syncs: 2, config: config{Replicas: 1, Retention: jetstream.WorkQueuePolicy},
 		setUp: load.workers},
 }
 

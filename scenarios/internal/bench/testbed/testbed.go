@@ -77,8 +77,12 @@ func Retry(ctx context.Context, step func(context.Context) error) error {
 	})
 }
 
-// CreateStream creates a stream, retrying as [Retry] does.
+// CreateStream creates a stream, retrying as [Retry] does. The configuration must name a replica count: the default is
+// three on membershipd and one on nats-server, so a benchmark would compare different streams.
 func CreateStream(ctx context.Context, js jetstream.JetStream, config jetstream.StreamConfig) error {
+	if config.Replicas == 0 {
+		return fmt.Errorf("create the stream %s: it names no replica count", config.Name)
+	}
 	err := Retry(ctx, func(ctx context.Context) error {
 		_, err := js.CreateStream(ctx, config)
 		return err
