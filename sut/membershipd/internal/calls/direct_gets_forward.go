@@ -1,8 +1,6 @@
 package calls
 
 import (
-	"bytes"
-	"fmt"
 	"log/slog"
 	"strconv"
 	"strings"
@@ -69,22 +67,14 @@ type readForwarder struct {
 	accounts  sync.Map // has the name of each account in which a replica routes its direct gets
 	draining  atomic.Bool
 	heldBytes atomic.Int64
-	lastID    atomic.Uint64
-	verdicts  sync.Map // maps a forwarded request's ID to a chan readVerdict
 	deafSince sync.Map // maps a peer ID to the time.Time since which that node is reachable but not subscribed
-}
-
-// A readVerdict is the leader's report on a forwarded request. The zero value means that none has arrived.
-type readVerdict struct {
-	verb   string
-	commit uint64 // set with verbDelegated
+	verdicts  verdictTable
 }
 
 // listen subscribes to the other nodes' messages, unless it has done so before.
 func (f *readForwarder) listen() {
 	f.listenOnce.Do(func() {
 		f.self = f.srv.Node()
-		f.lastID.Store(uint64(time.Now().UnixNano())) //nolint:gosec // positive; IDs must differ from an earlier run's
 		if err := seam.SubscribeSystem(f.srv, readsSubject+f.self, f.receive); err != nil && f.srv.Running() {
 			f.log.Warn("this node cannot receive the direct gets that followers forward", "error", err)
 		}
@@ -202,24 +192,21 @@ func (f *readForwarder) runsEarlierRelease(peer string) bool {
 // leader is known. It never resends to a leader that is merely slow, because the client would get two responses.
 func (f *readForwarder) forward(name streamName, get seam.DirectGet, node server.RaftNode, leader string,
 	deadline time.Time) readVerdict {
-	id, arrived := strconv.FormatUint(f.lastID.Add(1), 10), make(chan readVerdict, 1)
-	f.verdicts.Store(id, arrived)
-	defer f.verdicts.Delete(id)
-	seam.PublishSystem(f.srv, readsSubject+leader, fmt.Appendf(nil, "%s %s %s %s %s %s %s %s", verbGet, id, f.self,
-		name.Account, name.Stream, get.Subject, get.Reply, get.Body))
-	poll := time.NewTicker(leaderPollInterval)
-	defer poll.Stop()
+	w := f.verdicts.expect()
+	defer f.verdicts.forget(w)
+	seam.PublishSystem(f.srv, readsSubject+leader,
+		readMessage(verbGet, w.id, f.self, name.Account, name.Stream, get.Subject, get.Reply, string(get.Body)))
 	for {
 		select {
-		case verdict := <-arrived:
+		case verdict := <-w.arrived:
 			return verdict
-		case <-poll.C:
+		case <-w.poll.C:
 			current := node.GroupLeader()
 			replaced := current != "" && current != leader
 			if replaced || node.State() == server.Closed || time.Now().After(deadline) {
 				// A leader that has just handed over may have answered, so let its verdict arrive.
 				select {
-				case verdict := <-arrived:
+				case verdict := <-w.arrived:
 					return verdict
 				case <-time.After(leaderPollInterval):
 					return readVerdict{}
@@ -229,46 +216,67 @@ func (f *readForwarder) forward(name streamName, get seam.DirectGet, node server
 	}
 }
 
+// readMessage encodes a message to another node.
+func readMessage(verb string, id uint64, fields ...string) []byte {
+	size := len(verb) + len(" 18446744073709551615") + len(fields)
+	for _, field := range fields {
+		size += len(field)
+	}
+	message := append(append(make([]byte, 0, size), verb...), ' ')
+	message = strconv.AppendUint(message, id, 10)
+	for _, field := range fields {
+		message = append(append(message, ' '), field...)
+	}
+	return message
+}
+
 // receive handles a message from another node. It runs in a route's read loop, and so must not block.
 func (f *readForwarder) receive(message []byte) {
-	verb, rest, _ := bytes.Cut(message, []byte(" "))
-	switch string(verb) {
+	verb, rest, _ := strings.Cut(string(message), " ")
+	idField, rest, _ := strings.Cut(rest, " ")
+	id, err := strconv.ParseUint(idField, 10, 64)
+	if err != nil {
+		return
+	}
+	switch verb {
 	case verbGet:
-		go f.answerForwarded(string(rest))
-	case verbAnswered, verbDeclined, verbDelegated:
-		id, index, _ := strings.Cut(string(rest), " ")
-		commit, err := strconv.ParseUint(index, 10, 64)
-		if err != nil && string(verb) == verbDelegated {
-			return
-		}
-		if arrived, waiting := f.verdicts.LoadAndDelete(id); waiting {
-			arrived.(chan readVerdict) <- readVerdict{verb: string(verb), commit: commit}
+		go f.answerForwarded(id, rest)
+	case verbAnswered, verbDeclined:
+		f.verdicts.deliver(id, readVerdict{verb: verb})
+	case verbDelegated:
+		if commit, err := strconv.ParseUint(rest, 10, 64); err == nil {
+			f.verdicts.deliver(id, readVerdict{verb: verb, commit: commit})
 		}
 	}
 }
 
 // answerForwarded answers another node's request if this node leads the stream, and sends that node the verdict.
-func (f *readForwarder) answerForwarded(request string) {
-	const fieldCount = 7
+// request has the fields after the ID.
+func (f *readForwarder) answerForwarded(id uint64, request string) {
+	const fieldCount = 6
 	fields := strings.SplitN(request, " ", fieldCount)
 	if len(fields) != fieldCount {
 		return
 	}
-	id, sender := fields[0], fields[1]
-	name := streamName{Account: fields[2], Stream: fields[3]}
-	get := seam.DirectGet{Subject: fields[4], Reply: fields[5], Body: []byte(fields[6])}
-	verdict := verbDeclined + " " + id
+	sender := fields[0]
+	name := streamName{Account: fields[1], Stream: fields[2]}
+	get := seam.DirectGet{Subject: fields[3], Reply: fields[4], Body: []byte(fields[5])}
+	seam.PublishSystem(f.srv, readsSubject+sender, f.answerAsLeader(id, name, get))
+}
+
+// answerAsLeader answers a forwarded request if it may, and returns the message with the verdict.
+func (f *readForwarder) answerAsLeader(id uint64, name streamName, get seam.DirectGet) []byte {
 	if replica, ok := seam.FindStream(f.srv, name.Account, name.Stream); ok {
 		switch node := replica.Node(); {
 		case !leadsStream(replica, node), !f.knowsInbox(name.Account, get.Reply):
 		case replica.AnswerDirectGet(get):
-			verdict = verbAnswered + " " + id
+			return readMessage(verbAnswered, id)
 		case node != nil && !replica.Closed():
 			_, commit, _ := node.Progress()
-			verdict = fmt.Sprintf("%s %s %d", verbDelegated, id, commit)
+			return readMessage(verbDelegated, id, strconv.FormatUint(commit, 10))
 		}
 	}
-	seam.PublishSystem(f.srv, readsSubject+sender, []byte(verdict))
+	return readMessage(verbDeclined, id)
 }
 
 // knowsInbox reports whether this node can deliver a response to the reply subject. A forwarded request travels on
