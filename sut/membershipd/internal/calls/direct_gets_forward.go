@@ -68,6 +68,7 @@ type readForwarder struct {
 	draining  atomic.Bool
 	heldBytes atomic.Int64
 	deafSince sync.Map // maps a peer ID to the time.Time since which that node is reachable but not subscribed
+	subjects  sync.Map // caches subjectOf, which each forwarded request needs three times
 	verdicts  verdictTable
 }
 
@@ -75,7 +76,7 @@ type readForwarder struct {
 func (f *readForwarder) listen() {
 	f.listenOnce.Do(func() {
 		f.self = f.srv.Node()
-		if err := seam.SubscribeSystem(f.srv, readsSubject+f.self, f.receive); err != nil && f.srv.Running() {
+		if err := seam.SubscribeSystem(f.srv, f.subjectOf(f.self), f.receive); err != nil && f.srv.Running() {
 			f.log.Warn("this node cannot receive the direct gets that followers forward", "error", err)
 		}
 	})
@@ -83,13 +84,13 @@ func (f *readForwarder) listen() {
 
 // divert takes over a request that a local replica may not answer at once. It does not block.
 func (f *readForwarder) divert(name streamName, replica seam.Machine, get seam.DirectGet) {
-	release, ok := f.reserve(len(get.Subject) + len(get.Reply) + len(get.Body))
-	if !ok {
+	size := len(get.Subject) + len(get.Reply) + len(get.Body)
+	if !f.reserve(size) {
 		replica.RefuseDirectGet(get)
 		return
 	}
 	go func() {
-		defer release()
+		defer f.release(size)
 		began := time.Now()
 		deadline := began.Add(leaderWait)
 		attempt := func() bool {
@@ -110,14 +111,23 @@ func (f *readForwarder) divert(name streamName, replica seam.Machine, get seam.D
 
 // reserve counts a request of the given size against maxHeldBytes until release is called. It returns false if the
 // request does not fit.
-func (f *readForwarder) reserve(requestBytes int) (release func(), ok bool) {
-	size := int64(requestOverhead + requestBytes)
-	release = func() { f.heldBytes.Add(-size) }
-	if f.heldBytes.Add(size) > maxHeldBytes {
-		release()
-		return nil, false
+func (f *readForwarder) reserve(size int) bool {
+	if f.heldBytes.Add(int64(requestOverhead+size)) > maxHeldBytes {
+		f.release(size)
+		return false
 	}
-	return release, true
+	return true
+}
+
+func (f *readForwarder) release(size int) { f.heldBytes.Add(-int64(requestOverhead + size)) }
+
+// subjectOf returns the subject on which a node receives forwarded requests and verdicts.
+func (f *readForwarder) subjectOf(peer string) string {
+	subject, ok := f.subjects.Load(peer)
+	if !ok {
+		subject, _ = f.subjects.LoadOrStore(strings.Clone(peer), readsSubject+peer)
+	}
+	return subject.(string)
 }
 
 // tryToAnswer makes one attempt to have a request answered, and reports whether it succeeded.
@@ -134,7 +144,7 @@ func (f *readForwarder) tryToAnswer(name streamName, replica seam.Machine, get s
 	switch {
 	case leader == "" || leader == f.self: // a new leader first applies its log
 		return false
-	case f.srv.SystemAccount().SubscriptionInterest(readsSubject + leader):
+	case f.srv.SystemAccount().SubscriptionInterest(f.subjectOf(leader)):
 		f.deafSince.Delete(leader)
 		verdict := f.forward(name, get, node, leader, deadline)
 		if verdict.verb == verbDelegated {
@@ -194,7 +204,7 @@ func (f *readForwarder) forward(name streamName, get seam.DirectGet, node server
 	deadline time.Time) readVerdict {
 	w := f.verdicts.expect()
 	defer f.verdicts.forget(w)
-	seam.PublishSystem(f.srv, readsSubject+leader,
+	seam.PublishSystem(f.srv, f.subjectOf(leader),
 		readMessage(verbGet, w.id, f.self, name.Account, name.Stream, get.Subject, get.Reply, string(get.Body)))
 	for {
 		select {
@@ -253,15 +263,15 @@ func (f *readForwarder) receive(message []byte) {
 // answerForwarded answers another node's request if this node leads the stream, and sends that node the verdict.
 // request has the fields after the ID.
 func (f *readForwarder) answerForwarded(id uint64, request string) {
-	const fieldCount = 6
-	fields := strings.SplitN(request, " ", fieldCount)
-	if len(fields) != fieldCount {
-		return
+	next := func() (field string) {
+		field, request, _ = strings.Cut(request, " ")
+		return field
 	}
-	sender := fields[0]
-	name := streamName{Account: fields[1], Stream: fields[2]}
-	get := seam.DirectGet{Subject: fields[3], Reply: fields[4], Body: []byte(fields[5])}
-	seam.PublishSystem(f.srv, readsSubject+sender, f.answerAsLeader(id, name, get))
+	sender := next()
+	name := streamName{Account: next(), Stream: next()}
+	get := seam.DirectGet{Subject: next(), Reply: next()}
+	get.Body = []byte(request)
+	seam.PublishSystem(f.srv, f.subjectOf(sender), f.answerAsLeader(id, name, get))
 }
 
 // answerAsLeader answers a forwarded request if it may, and returns the message with the verdict.

@@ -56,13 +56,13 @@ func (m *assignmentMonitor) placeListing(ctx context.Context, placer *seam.Place
 	}
 	noLeader := *server.NewJSClusterNotAvailError()
 	noLeader.Description = "the stream has no leader, so a listing could miss acknowledged writes; try again"
-	release, ok := m.reads.reserve(len(c.Body))
-	if !ok {
+	size := len(c.Body)
+	if !m.reads.reserve(size) {
 		c.Refuse(&noLeader)
 		return
 	}
 	go func() {
-		defer release()
+		defer m.reads.release(size)
 		var leader string
 		var answered bool
 		found := pollUntil(time.Now().Add(leaderWait), func() bool {
