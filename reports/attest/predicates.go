@@ -77,8 +77,9 @@ type Summary struct {
 	Levels []string   `json:"verifiedLevels"`
 }
 
-// gateVerifier names the program that judged.
-const gateVerifier = "https://github.com/unibus/unibus/cmd/chaos"
+// gateVerifier names the program that approved a build. It is a URN, because the project owns no domain or account
+// that a URL could name. Stored approvals may have another identifier.
+const gateVerifier = "urn:unibus:chaos"
 
 // Gate states that a build passed a gate. There is no statement about a gate that did not pass.
 func Gate(build Resource, policy Resource, bundles []Resource, at time.Time) (Statement, error) {
@@ -155,6 +156,8 @@ func openBundle(dir string, keys []ed25519.PublicKey) (r TestResult, s Statement
 
 // Admitted opens a gate's statement and decides whether it admits the binary with that digest: one
 // of the keys signed it, the gate passed, and it is not older than maxAge (0: any age).
+//
+// It ignores the verifier's identifier, which any signer can claim. Only the key says who approved.
 func Admitted(file []byte, digest string, maxAge time.Duration, now time.Time,
 	keys ...ed25519.PublicKey) (Summary, error) {
 	var sum Summary

@@ -27,9 +27,6 @@ var foreignAccount = regexp.MustCompile(`(?i)` + strings.Join([]string{
 	`(^|[^\w/-])unibus/unibus\b`,
 }, "|"))
 
-// releasedVerifierID is part of signed attestations. It is an identifier, and nothing fetches it.
-const releasedVerifierID = `const gateVerifier = "https://github.com/unibus/unibus/cmd/chaos"`
-
 func TestNothingRefersToTheForeignAccount(t *testing.T) {
 	t.Parallel()
 	sources := []string{".", ".ci", ".github", "cmd", "docker", "docs", "faults", "reports", "scenarios", "sut"}
@@ -50,7 +47,7 @@ func TestNothingRefersToTheForeignAccount(t *testing.T) {
 		}
 		for i, line := range strings.Split(string(text), "\n") {
 			mayMatch := strings.Contains(strings.ToLower(line), "unibus") // much faster than the pattern
-			if mayMatch && line != releasedVerifierID && foreignAccount.MatchString(line) {
+			if mayMatch && foreignAccount.MatchString(line) {
 				t.Errorf("%s:%d refers to the GitHub account unibus; write OWNER instead:\n%s", name, i+1, line)
 			}
 		}
