@@ -14,6 +14,7 @@ import (
 
 	"github.com/unibus/unibus/docker"
 	"github.com/unibus/unibus/reports"
+	"github.com/unibus/unibus/reports/render"
 	"github.com/unibus/unibus/sut/cluster/program"
 )
 
@@ -104,7 +105,7 @@ func wantSameCauses(t *testing.T, dir, backend, experiment string, bugs []exampl
 					"run", "chaos.yaml", "--backend", backend, "--seed", "1", "--json", "--out", t.ArtifactDir()))
 				t.Logf("%s, which led to %v; fault: %s", d.Code, d.Consequences, d.Fault)
 				if d.Code != bug.code || !strings.Contains(d.Fault, bug.fault) || strings.Contains(d.Fault, "pause") {
-					t.Errorf("want %s with the fault %s, got:\n%s", bug.code, bug.fault, d)
+					t.Errorf("want %s with the fault %s, got:\n%s", bug.code, bug.fault, render.DiagnosisText(d))
 				}
 			})
 		}
