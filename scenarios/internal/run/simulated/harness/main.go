@@ -61,7 +61,7 @@ func run(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	s.OutsideFaults = job.Explore != nil
+	s.Observe.OutsideFaults = job.Explore != nil
 	set := settings(job)
 	set.Prepared = prepared
 	ev, err := engine.Record(ctx, s, set)
