@@ -50,7 +50,7 @@ faults: [{fault: power-failure, target: all}]
 		t.Errorf("the run has no report: %v", err)
 	}
 	search := exploreFlags{target: explore.Target{Experiment: shop}, out: filepath.Join(dir, "findings"),
-		opts: explore.Options{Seed: 1, Runs: 2, Workers: 1, Kinds: explore.Kinds()}}
+		opts: explore.Options{Seed: 1, Runs: 2, Workers: 1}}
 	out.Reset()
 	if err := search.explore(t.Context(), &out); err != nil || !strings.Contains(out.String(), "2 runs") {
 		t.Errorf("random faults: %v\n%s", err, &out)

@@ -172,9 +172,6 @@ func (f *exploreFlags) explore(ctx context.Context, stdout io.Writer) error {
 	if f.json {
 		out = io.Discard
 	}
-	for _, note := range f.opts.Notes() {
-		_, _ = fmt.Fprintln(out, "note:", note)
-	}
 	setup, err := prepare(ctx, f.target, out)
 	if err == nil && f.against != "" {
 		setup, err = setup.Against(ctx, baseline, out)

@@ -277,11 +277,8 @@ func (t *tactic) victims(a aim, m raft.Moment) []int {
 	return []int{m.Node}
 }
 
-// args returns the parameters for a verb: those that the space fixes, or else the planner's usual ones.
+// args returns the parameters for a verb, based on the planner's usual ones.
 func (t *tactic) args(verb string) planner.Args {
-	if fixed, ok := t.space.FixedArgs[verb]; ok {
-		return fixed
-	}
 	args := planner.BaseArgs(verb)
 	if verb == "power-failure" {
 		args.Keep = new(pick(t.rng, []int{0, halfKept})) // percent of the unsynced data that survives

@@ -52,7 +52,7 @@ func (o Options) forApps() (_ Options, notes []string, _ error) {
 		return o, nil, fmt.Errorf("an application supports only the stage %s, because faults begin once it is up", Running)
 	}
 	o.Stages = []string{Running}
-	if len(o.Verbs)+len(o.Kinds) == 0 { // the user has not chosen any faults
+	if len(o.Verbs) == 0 { // the user has not chosen any faults
 		notes = []string{"with an application, faults of disks, clocks and memory are drawn only if --faults names them"}
 	}
 	return o, notes, nil

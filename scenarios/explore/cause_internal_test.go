@@ -102,14 +102,15 @@ func TestWhatWasNotJudgedIsNamed(t *testing.T) {
 	ev := converges
 	ev.NotExamined = []string{"The mirror M has no claim."}
 	r := judged(t, ev, nil, history.Event{Kind: "note", Name: "scenario stopped early", Detail: "n2 refuses"})
-	r.Run.Steps, r.notTaken = steps3(Fault{Kind: Kill, Node: 1}, Fault{Kind: Wipe, Node: 1}), []string{Wipe}
-	s := Summary{NotTried: tried([]string{Kill, Wipe}, nil)}
+	r.Run.Steps = []engine.StepSpec{stepOn("n1", "kill", 0, 0), stepOn("n1", "wipe", 0, 0)}
+	r.notTaken = []string{"wipe"}
+	s := Summary{NotTried: tried([]string{"kill", "wipe"}, nil)}
 	s.Count(r)
 	s.Count(Result{})
 	if !strings.HasSuffix(s.String(), "0 findings, 1 run inconclusive") ||
 		s.NotJudged["converged: too-few-events"] != 1 ||
 		s.NotJudged["stopped early: NODE refuses"] != 1 || !reflect.DeepEqual(s.NotTried, []string{"fault wipe"}) ||
-		s.NotTaken[Wipe] != 1 || !reflect.DeepEqual(s.Notes, []string{"not examined: The mirror M has no claim."}) {
+		s.NotTaken["wipe"] != 1 || !reflect.DeepEqual(s.Notes, []string{"not examined: The mirror M has no claim."}) {
 		t.Errorf("got %#v", s)
 	}
 }

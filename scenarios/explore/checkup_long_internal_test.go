@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/unibus/unibus/scenarios/engine"
 	"github.com/unibus/unibus/sut/cluster/program"
 )
 
@@ -21,7 +22,7 @@ func TestCheckIsCriticalOnlyOfTheRunThatEndsStuck(t *testing.T) {
 	for outage, want := range map[time.Duration]Checkups{time.Second: {Well: 1}, time.Hour: {Broken: 1}} {
 		run := Run{Start: Start{Seed: 1, Workloads: []string{"publish"}, FaultsFor: Offset(2 * time.Second)},
 			Reseeds: []Reseed{{}},
-			Faults:  []Fault{{Kind: Isolate, Node: 2, For: Offset(outage)}, {Kind: Isolate, Node: 3, For: Offset(outage)}}}
+			Steps:   []engine.StepSpec{isolateFromAll("n2", Offset(outage)), isolateFromAll("n3", Offset(outage))}}
 		for res, err := range Variations(t.Context(), s, run, 1) {
 			if err != nil || res.checkups != want || res.Checkup.Streams == 0 {
 				t.Errorf("without a majority for %v: %v\n%+v\n%+v (%v)", outage, res.checkups, res.Failed, res.Checkup, err)

@@ -49,7 +49,6 @@ func (s Setup) plannerSpace(start Start, opts Options) planner.Space {
 		Topology:        p.Topology,
 		Server:          kind,
 		Verbs:           slices.DeleteFunc(slices.Clone(opts.Verbs), unsurvivable),
-		FixedArgs:       opts.fixedArgs,
 		QuorumLoss:      true,
 		Forming:         start.Stage == FirstStart,
 		NoSystemAccount: !guest.HasSystemLogin(p),

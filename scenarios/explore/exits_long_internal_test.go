@@ -8,9 +8,11 @@ import (
 	"testing"
 	"time"
 
+	"github.com/unibus/unibus/faults"
 	"github.com/unibus/unibus/reports/check"
 	"github.com/unibus/unibus/reports/history"
 	"github.com/unibus/unibus/scenarios/engine"
+	"github.com/unibus/unibus/scenarios/internal/plan/planner"
 	"github.com/unibus/unibus/scenarios/internal/run/simulated"
 	"github.com/unibus/unibus/sut/cluster/program"
 	"github.com/unibus/unibus/sut/cluster/simulation"
@@ -46,7 +48,7 @@ func TestPanicIsAFinding(t *testing.T) {
 					m.CPUTime += cpu
 				}
 			}
-			kill := steps3(Fault{Kind: Kill, Node: 1, At: second + second/10, For: second / 10})
+			kill := []engine.StepSpec{stepOn("n1", "kill", second+second/10, second/10)}
 			res := must(p.continueFrom(ctx, p.root, 1, kill, observer{pause: plant}))(t)
 			if len(res.Failed) != 1+int(cpu/time.Hour) || !quoted(res.Failed[0]) {
 				t.Errorf("the failures are %+v", res.Failed)
@@ -61,8 +63,9 @@ func TestPanicIsAFinding(t *testing.T) {
 	for _, stage := range []string{Running, FirstStart} {
 		t.Run("at the start, stage "+stage, func(t *testing.T) {
 			var found []Failure
-			must(Explore(ctx, s, Options{Runs: 1, Stages: []string{stage}, Kinds: []string{Kill}, Workloads: []string{"core"},
-				Found: func(f Finding) error { found = append(found, f.Failure); return nil }}))(t)
+			must(Explore(ctx, s, Options{Runs: 1, Stages: []string{stage}, Verbs: []string{"kill"},
+				Workloads: []string{"core"},
+				Found:     func(f Finding) error { found = append(found, f.Failure); return nil }}))(t)
 			if len(found) == 0 || !quoted(found[0]) {
 				t.Errorf("the findings are %+v", found)
 			}
@@ -79,20 +82,22 @@ func TestDocumentedExitsNeedTheirFault(t *testing.T) {
 	ctx := t.Context()
 	s := must(Prepare(ctx, Target{Build: "membershipd"}, nil))(t)
 	p := must(newPlayer(ctx, s, Start{Seed: 1, Workloads: []string{"stream"}, FaultsFor: 5 * second}, Output{}))(t)
-	for _, kind := range []string{ClockJump, SyncError, WrongDisk} {
+	for _, step := range []engine.StepSpec{
+		stepWith("n2", "clock-forward", 5*second, planner.Args{Offset: faults.Duration(time.Hour)}),
+		stepOn("n2", "fsync-error", 0, 5*second), stepOn("n2", "wrong-disk", 0, 5*second),
+	} {
 		var h *history.History
 		keep := func(w *simulation.World) (err error) {
 			_, h, err = evidence(simulated.HarnessOf(w))
 			return err
 		}
-		fault := steps3(Fault{Kind: kind, Node: 2, For: 5 * second, Ahead: Offset(time.Hour)})
-		res := must(p.continueFrom(ctx, p.root, 1, fault, observer{ended: keep}))(t)
+		res := must(p.continueFrom(ctx, p.root, 1, []engine.StepSpec{step}, observer{ended: keep}))(t)
 		if len(res.Failed) > 0 || !slices.Contains(res.Claims, engine.ExitsClaim) {
-			t.Errorf("%s: of the claims %v these fail: %+v", kind, res.Claims, res.Failed)
+			t.Errorf("%s: of the claims %v these fail: %+v", step.Verb, res.Claims, res.Failed)
 		}
 		h.Events = slices.DeleteFunc(h.Events, func(e history.Event) bool { return e.Kind == "fault" })
 		if got := check.Judge(check.Exits{Membershipd: true}, h); got.Code != check.CodeExited {
-			t.Errorf("%s: without the fault the result is %+v", kind, got)
+			t.Errorf("%s: without the fault the result is %+v", step.Verb, got)
 		}
 	}
 }

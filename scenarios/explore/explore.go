@@ -41,7 +41,6 @@ type Options struct {
 	Shard, Shards int           // only every Shards-th seed is used, from the Shard-th on; 0 means 1
 	Workers       int           // 0 means 1
 	Verbs         []string      // faults and operator actions; nil means the usual [Verbs]
-	Kinds         []string      // more of them, by the names and with the meaning of [Kinds]
 	Workloads     []string      // nil means the usual [Workloads]
 	FaultsFor     time.Duration // in each run; 0 means that each cluster draws it
 	Stages        []string      // nil means all [Stages]
@@ -64,9 +63,8 @@ type Options struct {
 	// Example gets a few more runs of a cause, whose streams have other options. They may show other bugs.
 	Example func(Finding) error
 
-	fixedArgs         map[string]planner.Args // see [Options.withVerbs]
-	userChoseVerbs    bool                    // every run then has some of them
-	neighboursPercent int                     // percent of the clusters; see [Setup.withNeighbours]
+	userChoseVerbs    bool // every run then has some of them
+	neighboursPercent int  // percent of the clusters; see [Setup.withNeighbours]
 }
 
 // Check returns what is wrong with the options for any target.
@@ -74,8 +72,8 @@ func (o Options) Check() error {
 	if o.FaultsFor != 0 && (o.FaultsFor < time.Second || o.FaultsFor > maxFaultsFor) {
 		return fmt.Errorf("faults go on for 1s to %v, not for %v", maxFaultsFor, o.FaultsFor)
 	}
-	verbs := o.withVerbs().Verbs
-	errs := []error{allKnown("fault", o.Kinds, Kinds()), planner.CheckVerbs(verbs),
+	verbs := currentVerbs(o.Verbs)
+	errs := []error{planner.CheckVerbs(verbs),
 		allKnown("stage", o.Stages, append(Stages(), guest.StageScript)),
 		allKnown("topology", o.Topologies, Topologies()), allKnown("feature", o.Features, Features()),
 		allKnown("setting", o.Settings, append(Settings(), NoSettings))}
@@ -93,6 +91,17 @@ func (o Options) Check() error {
 
 // Features names the options and operations of the workload jetstream.
 func Features() []string { return Setup{}.features(Options{}) }
+
+// currentVerbs replaces the former names of faults, and drops duplicates.
+func currentVerbs(verbs []string) (names []string) {
+	for _, name := range verbs {
+		d, _ := faults.Lookup(name)
+		if name = cmp.Or(d.Name, name); !slices.Contains(names, name) {
+			names = append(names, name)
+		}
+	}
+	return names
+}
 
 // currentNames replaces the former names of workloads.
 func currentNames(workloads []string) (names []string) {
@@ -208,7 +217,7 @@ func (s Setup) complete(opts Options) (_ Options, notes []string, err error) {
 			opts.Workloads = []string{load.JetStream}
 		}
 	}
-	notes, opts = append(notes, opts.Notes()...), opts.withVerbs()
+	opts.Verbs = currentVerbs(opts.Verbs)
 	verbs, named := opts.Verbs, len(opts.Verbs) > 0
 	if opts.userChoseVerbs = named; !named {
 		verbs = s.defaultVerbs()

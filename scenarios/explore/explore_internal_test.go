@@ -13,6 +13,7 @@ import (
 	"github.com/unibus/unibus/reports/check"
 	"github.com/unibus/unibus/scenarios/engine"
 	"github.com/unibus/unibus/scenarios/internal/explore/guest"
+	"github.com/unibus/unibus/scenarios/internal/plan/planner"
 	"github.com/unibus/unibus/sut/cluster"
 	"github.com/unibus/unibus/sut/cluster/simulation"
 )
@@ -21,15 +22,30 @@ const nodes = 3
 
 var three = cluster.Single(nodes, 0)
 
-// steps3 writes steps on three nodes in the short form of faults.
-func steps3(fs ...Fault) (steps []engine.StepSpec) {
-	for _, f := range fs {
-		steps = append(steps, f.step(three.Members()))
-	}
-	return steps
+// stepOn returns a step on one node, with the explorer's default parameters.
+func stepOn(node cluster.NodeID, verb string, at, duration Offset) engine.StepSpec {
+	return engine.StepSpec{Verb: verb, Target: faults.Target{Nodes: []cluster.NodeID{node}},
+		Args: planner.BaseArgs(verb).JSON(), At: new(faults.Duration(at)), For: faults.Duration(duration)}
 }
 
-func injector3(fs ...Fault) *injector { return newInjector(three, steps3(fs...)) }
+// stepWith returns a step on one node that begins at once.
+func stepWith(node cluster.NodeID, verb string, duration Offset, args planner.Args) engine.StepSpec {
+	step := stepOn(node, verb, 0, duration)
+	step.Args = args.JSON()
+	return step
+}
+
+func isolateFromAll(node cluster.NodeID, duration Offset) engine.StepSpec {
+	return stepWith(node, "isolate", duration, planner.Args{Link: planner.AllLinks})
+}
+
+func cutLink(from, to cluster.NodeID, duration Offset) engine.StepSpec {
+	step := stepOn(from, "cut-links", 0, duration)
+	step.Target.Nodes = append(step.Target.Nodes, to)
+	return step
+}
+
+func injector3(steps ...engine.StepSpec) *injector { return newInjector(three, steps) }
 
 func drawn(size int, seed uint64, opts Options) Run {
 	s := Setup{Target: Target{Nodes: size}}
@@ -37,8 +53,8 @@ func drawn(size int, seed uint64, opts Options) Run {
 	run := Run{Start: Start{Seed: 7, Workloads: []string{"key-value"}, Stage: Restarted,
 		FaultsFor: Offset(guest.LongFaultPhase)},
 		Reseeds: []Reseed{{0, 7}, {Offset(1250 * time.Millisecond), 8}}}
-	run.Steps = drawSteps(s.plannerSpace(run.Start, opts.withVerbs()), branchPoint{run: run}, seed)
-	return run.withFaults(s.layout(run.Start))
+	run.Steps = drawSteps(s.plannerSpace(run.Start, opts), branchPoint{run: run}, seed)
+	return run
 }
 
 // Whatever is drawn comes back from a file as it was, and its plan can run.
@@ -64,27 +80,15 @@ func TestFindingsAreExactAndArePlans(t *testing.T) {
 	}
 }
 
-// A program that names a kind gets that very fault, and finds it in Run.Faults.
-func TestKindsKeepTheirMeaning(t *testing.T) {
-	for _, kind := range Kinds() {
-		run := drawn(nodes, 1, Options{Kinds: []string{kind}})
-		if len(run.Faults) == 0 || len(run.Faults) != len(run.Steps) ||
-			slices.ContainsFunc(run.Faults, func(f Fault) bool { return f.Kind != kind }) {
-			t.Errorf("%s: the steps %q are the faults %v", kind, run.Lines(), run.Faults)
+// A user who names a fault gets that fault and no other.
+func TestOnlyTheNamedVerbIsDrawn(t *testing.T) {
+	for _, verb := range []string{"kill", "stop", "power-failure", "torn-write", "crash", "pause", "isolate",
+		"partition", "cut-links", "reset-connections", "latency", "clock-forward", "clock-back", "disk-full",
+		"write-error", "fsync-error", "slow-fsync", "damage", "wipe", "wrong-disk"} {
+		run := drawn(nodes, 1, Options{Verbs: []string{verb}})
+		if len(run.Steps) == 0 || slices.ContainsFunc(run.Steps, func(s engine.StepSpec) bool { return s.Verb != verb }) {
+			t.Errorf("%s: the steps are %q", verb, run.Lines())
 		}
-	}
-	if notes := (Options{Verbs: []string{Kill, Isolate, Partition, Reset}}).Notes(); len(notes) != 3 {
-		t.Errorf("the notes are %q", notes)
-	}
-}
-
-func TestEditedFaultsReplaceTheirSteps(t *testing.T) {
-	stepDown := engine.StepSpec{Verb: "step-down", At: new(faults.Duration)}
-	run := Run{Steps: append(steps3(Fault{Kind: Kill, Node: 1}), stepDown)}.withFaults(three)
-	run.Faults[0].Kind = Partition
-	got := strings.Join(must(run.withSteps(three))(t).Lines(), ";")
-	if want := "  0.000s  step-down on meta;  0.000s  isolate on n1"; got != want {
-		t.Errorf("got %q, want %q", got, want)
 	}
 }
 
@@ -112,8 +116,9 @@ func TestOtherStepsGoToTheHarness(t *testing.T) {
 // TestTraps holds that a crash hits the right change on the right node, once, and that a copy of an
 // injector has traps of its own.
 func TestTraps(t *testing.T) {
-	crash := Fault{Kind: Crash, Node: 2, For: Offset(time.Second), File: "meta.sum", Step: 2, Keep: -1}
-	in := injector3(crash)
+	crash := planner.BaseArgs("crash")
+	crash.File, crash.Write = "meta.sum", 2
+	in := injector3(stepWith("n2", "crash", Offset(time.Second), crash))
 	w := simulation.New(nil, 1, nodes, simulation.LAN)
 	defer w.Close()
 	if err := in.apply(w, 0); err != nil {
@@ -152,10 +157,17 @@ func TestBusyLoop(t *testing.T) {
 
 // Clients reach a node in a partition, and none that is isolated.
 func TestCutLinks(t *testing.T) {
-	for kind, want := range map[string][]bool{Isolate: {true, true, true}, Partition: {true, true, false},
-		CutLink: {true, false, false}} {
+	for _, c := range []struct {
+		step engine.StepSpec
+		cut  []bool // the links from n1 to n2, to n3 and to the clients
+	}{
+		{isolateFromAll("n1", 1), []bool{true, true, true}},
+		{stepOn("n1", "isolate", 0, 1), []bool{true, true, false}},
+		{cutLink("n1", "n2", 1), []bool{true, false, false}},
+	} {
+		kind, want := describeStep(c.step), c.cut
 		w := simulation.New(nil, 1, nodes+1, simulation.LAN)
-		if err := injector3(Fault{Kind: kind, Node: 1, For: 1}).apply(w, 0); err != nil {
+		if err := injector3(c.step).apply(w, 0); err != nil {
 			t.Fatal(err)
 		}
 		for i, other := range w.Machines[1:] {
@@ -169,18 +181,19 @@ func TestCutLinks(t *testing.T) {
 
 func TestReactions(t *testing.T) {
 	const s = Offset(time.Second)
-	long := Fault{Kind: Partition, Node: 2, At: s, For: 14 * s}
+	long := stepOn("n2", "isolate", s, 14*s)
+	clockAhead := stepWith("n2", "clock-forward", 14*s, planner.Args{Offset: faults.Duration(s)})
 	for name, c := range map[string]struct {
 		run  Run
 		want int
 	}{
-		"a long fault":              {Run{Faults: []Fault{long}}, 3},
-		"another one follows late":  {Run{Faults: []Fault{long, {Kind: Kill, Node: 1, At: 12 * s}}}, 3},
-		"another one follows soon":  {Run{Faults: []Fault{long, {Kind: Kill, Node: 1, At: 4 * s}}}, 0},
-		"the cluster forms":         {Run{Start: Start{Stage: FirstStart}, Faults: []Fault{long}}, 0},
-		"a clock is a little ahead": {Run{Faults: []Fault{{Kind: ClockJump, Node: 2, For: 14 * s, Ahead: s}}}, 1},
+		"a long fault":              {Run{Steps: []engine.StepSpec{long}}, 3},
+		"another one follows late":  {Run{Steps: []engine.StepSpec{long, stepOn("n1", "kill", 12*s, 0)}}, 3},
+		"another one follows soon":  {Run{Steps: []engine.StepSpec{long, stepOn("n1", "kill", 4*s, 0)}}, 0},
+		"the cluster forms":         {Run{Start: Start{Stage: FirstStart}, Steps: []engine.StepSpec{long}}, 0},
+		"a clock is a little ahead": {Run{Steps: []engine.StepSpec{clockAhead}}, 1},
 	} {
-		got := must(c.run.withSteps(three))(t).reactions(three)
+		got := c.run.reactions(three)
 		if len(got) != c.want {
 			t.Errorf("%s: %d reactions, want %d", name, len(got), c.want)
 		}
@@ -197,12 +210,12 @@ func TestImpossibleRunsAreRefused(t *testing.T) {
 	for what, run := range map[string]Run{
 		"unknown stage":         {Reseeds: seed, Start: Start{Stage: "late"}},
 		"no seed":               {},
-		"a fourth node":         {Reseeds: seed, Faults: []Fault{{Kind: Kill, Node: 4}}},
-		"unknown fault":         {Reseeds: seed, Faults: []Fault{{Kind: "flood", Node: 1}}},
-		"a step without a time": {Reseeds: seed, Steps: []engine.StepSpec{{Verb: Kill}}},
+		"a fourth node":         {Reseeds: seed, Steps: []engine.StepSpec{stepOn("n4", "kill", 0, 0)}},
+		"unknown fault":         {Reseeds: seed, Steps: []engine.StepSpec{stepOn("n1", "flood", 0, 0)}},
+		"a step without a time": {Reseeds: seed, Steps: []engine.StepSpec{{Verb: "kill"}}},
 		"unknown workload":      {Reseeds: seed, Start: Start{Workloads: []string{"mqtt"}}},
 	} {
-		if run, err := run.withSteps(three); err == nil && run.check(three) == nil {
+		if run.check(three) == nil {
 			t.Errorf("%s: the run is accepted", what)
 		}
 	}
@@ -227,7 +240,7 @@ func TestLogLinesAreNewOnce(t *testing.T) {
 
 // A link stays cut until the last fault that cuts it has ended.
 func TestOverlappingCuts(t *testing.T) {
-	in := injector3(Fault{Kind: Isolate, Node: 1, For: 1}, Fault{Kind: CutLink, Node: 3, For: 2})
+	in := injector3(isolateFromAll("n1", 1), cutLink("n3", "n1", 2))
 	w := simulation.New(nil, 1, nodes, simulation.LAN)
 	defer w.Close()
 	cut := func(a, b int) bool { return w.Link(w.Machines[a-1], w.Machines[b-1]).Cut }
@@ -243,7 +256,7 @@ func TestWipe(t *testing.T) {
 	w := simulation.New(nil, 1, nodes, simulation.LAN)
 	defer w.Close()
 	root := w.Machines[0].Root
-	err := errors.Join(root.Write("/data/old", nil), injector3(Fault{Kind: Wipe, Node: 1, For: 1}).apply(w, 0),
+	err := errors.Join(root.Write("/data/old", nil), injector3(stepOn("n1", "wipe", 0, 1)).apply(w, 0),
 		root.Write("/data/new", nil))
 	if got := w.Machines[0].Disk.Files("/"); err != nil || !reflect.DeepEqual(got, []string{"/new"}) {
 		t.Errorf("the disk has %v (%v)", got, err)
@@ -252,7 +265,7 @@ func TestWipe(t *testing.T) {
 
 // A reset hits both ways of a node's links, and no others.
 func TestReset(t *testing.T) {
-	in := injector3(Fault{Kind: Reset, Node: 1, For: 1})
+	in := injector3(stepOn("n1", "reset-connections", 0, 1))
 	w := simulation.New(nil, 1, nodes, simulation.LAN)
 	defer w.Close()
 	rejects := func(a, b int) bool { return w.Link(w.Machines[a-1], w.Machines[b-1]).Reject }
@@ -267,7 +280,7 @@ func TestReset(t *testing.T) {
 // A node gets its own disk back, also after a snapshot. What it wrote to the copy is gone.
 func TestWrongDisk(t *testing.T) {
 	const down = 2 // these machines have no program to start
-	in := injector3(Fault{Kind: Kill, Node: 1, For: down}, Fault{Kind: WrongDisk, Node: 1, For: 1})
+	in := injector3(stepOn("n1", "kill", 0, down), stepOn("n1", "wrong-disk", 0, 1))
 	w := simulation.New(nil, 1, nodes, simulation.LAN)
 	write := func(node int, name string) error { return w.Machines[node-1].Root.Write("/data/"+name, nil) }
 	has := func(node int, want ...string) {
@@ -316,8 +329,8 @@ func TestTearLogs(t *testing.T) {
 // A replay has all faults from the beginning. A run that continued from a snapshot got some of them later.
 // Both must take steps that are due at the same time in the same order.
 func TestBranchAndReplayAgree(t *testing.T) {
-	early, late := Fault{Kind: WriteError, Node: 1, For: 5}, Fault{Kind: Kill, Node: 1, At: 3, For: 2}
-	branch := injector3(early).clone(2, steps3(late))
+	early, late := stepOn("n1", "write-error", 0, 5), stepOn("n1", "kill", 3, 2)
+	branch := injector3(early).clone(2, []engine.StepSpec{late})
 	if replay := injector3(early, late); !reflect.DeepEqual(branch.changes, replay.changes[1:]) {
 		t.Errorf("the branch has the steps %v, its replay %v", branch.changes, replay.changes[1:])
 	}

@@ -31,7 +31,7 @@ func TestFindReplayShrink(t *testing.T) {
 		t.Fatal(err)
 	}
 	var found []explore.Finding
-	opts := explore.Options{Runs: 6, Workloads: []string{"appends", "kv"}, Kinds: []string{explore.Pause},
+	opts := explore.Options{Runs: 6, Workloads: []string{"appends", "kv"}, Verbs: []string{"pause"},
 		Found: func(f explore.Finding) error { found = append(found, f); return nil }}
 	sum, err := explore.Explore(ctx, s, opts)
 	if err != nil || sum.Runs != opts.Runs || len(found) > 0 {
@@ -43,12 +43,12 @@ func TestFindReplayShrink(t *testing.T) {
 		t.Error("a single server parses, and has no Raft group; the coverage says otherwise")
 	}
 
-	opts.Runs, opts.Findings, opts.Kinds = 100, 1, []string{explore.PowerOff, explore.Pause}
+	opts.Runs, opts.Findings, opts.Verbs = 100, 1, []string{"power-failure", "pause"}
 	if sum, err = explore.Explore(ctx, s, opts); err != nil || len(found) == 0 {
 		t.Fatalf("with power failures: %v, %v", sum, err)
 	}
 	small, err := explore.Shrink(ctx, s, found[0], func(int, explore.Run) {})
-	if err != nil || len(small.Workloads) != 1 || len(small.Faults) == 0 {
+	if err != nil || len(small.Workloads) != 1 || len(small.Steps) == 0 {
 		t.Fatalf("%+v shrinks to %+v (%v)", found[0], small, err)
 	}
 
@@ -76,13 +76,13 @@ func TestFindReplayShrink(t *testing.T) {
 // showsItsCause holds that the proof of a finding has its faults, and a command that repeats it.
 func showsItsCause(t *testing.T, p reports.Proof, f explore.Finding) {
 	t.Helper()
-	if len(p.Faults) != len(f.Faults) {
-		t.Fatalf("the proof has the faults %+v, want %v", p.Faults, f.Faults)
+	if len(p.Faults) != len(f.Steps) {
+		t.Fatalf("the proof has the faults %+v, want %v", p.Faults, f.Steps)
 	}
 	for i, got := range p.Faults {
-		want := f.Faults[i]
-		if !strings.HasPrefix(got.Name, want.Kind+"[n1]") || got.Healing-got.InForce != int64(want.For) ||
-			got.Decided-p.Faults[0].Decided != int64(want.At-f.Faults[0].At) || got.Decided < int64(want.At) ||
+		want := f.Steps[i]
+		if !strings.HasPrefix(got.Name, want.Verb+"[n1]") || got.Healing-got.InForce != int64(want.For) ||
+			got.Decided-p.Faults[0].Decided != int64(*want.At-*f.Steps[0].At) || got.Decided < int64(*want.At) ||
 			got.Decided > int64(p.Evidence.Seconds*1e9) || got.Unprobed == "" || got.Measured != "" {
 			t.Errorf("the proof has %+v for %v", got, want)
 		}

@@ -11,6 +11,7 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"time"
 
@@ -61,10 +62,11 @@ type Finding struct {
 	example bool // it is a further one of its cause
 }
 
-// stored is a finding as its file has it: the steps are in a plan. Earlier formats have faults instead.
+// stored is a finding as its file has it: the steps are in a plan.
 type stored struct {
 	Finding
-	Plan *plan.Plan `json:"plan,omitempty"`
+	Plan   *plan.Plan `json:"plan,omitempty"`
+	Faults []v3Fault  `json:"faults,omitempty"` // in place of Plan up to format 3
 }
 
 // encode returns the content of the finding's file. That of an experiment is named, and not copied:
@@ -81,11 +83,11 @@ func (f Finding) encode() ([]byte, error) {
 		p.Objects, p.Workloads, p.LeftOut = nil, nil, nil
 		p.RedactedParts = append(p.RedactedParts, "the streams, consumers and clients of "+filepath.Base(f.Experiment))
 	}
-	f.Format, f.Steps, f.Faults = FindingFormat, nil, nil
+	f.Format, f.Steps = FindingFormat, nil
 	if f.script != nil {
 		f.Format = scriptFormat
 	}
-	b, err := json.MarshalIndent(stored{f, &p}, "", " ")
+	b, err := json.MarshalIndent(stored{Finding: f, Plan: &p}, "", " ")
 	return append(b, '\n'), err
 }
 
@@ -195,7 +197,8 @@ func ReadFinding(file string) (Finding, error) {
 	if err := readJSON(file, &s); err != nil {
 		return s.Finding, err
 	}
-	if s.translate(); s.Format != FindingFormat {
+	s.upgradeV2()
+	if !slices.Contains([]string{formatV3, FindingFormat, scriptFormat}, s.Format) {
 		return s.Finding, fmt.Errorf("%s has the format %q, this version reads %q", file, s.Format, FindingFormat)
 	}
 	f, err := s.decode()
@@ -207,6 +210,7 @@ func ReadFinding(file string) (Finding, error) {
 
 func (s stored) decode() (f Finding, err error) {
 	f = s.Finding
+	f.Format = FindingFormat
 	f.Cause = currentCause(f)
 	f.withoutApp = f.Experiment != "" && f.App == ""
 	if err := f.checkNodes(); err != nil {
@@ -231,13 +235,14 @@ func (s stored) decode() (f Finding, err error) {
 	if unread != nil { // only a replay needs the experiment
 		p.Topology = cluster.Single(cluster.DefaultSize, 0)
 	}
-	if f.Run, err = f.withSteps(p.Topology); err != nil {
+	converted, err := v3Steps(s.Faults, p.Topology.Members())
+	if err != nil {
 		return f, err
 	}
+	f.Steps = append(f.Steps, converted...)
 	if err := f.check(p.Topology); err != nil && unread == nil {
 		return f, err
 	}
-	f.Run = f.withFaults(p.Topology)
 	return f, nil
 }
 
@@ -286,15 +291,11 @@ func Replay(ctx context.Context, s Setup, f Finding, out Output) (Result, error)
 	if out.Dir != "" {
 		obs.ended = func(w *simulation.World) error { return s.writeBundle(simulated.HarnessOf(w), f, out.Dir, began) }
 	}
-	run, err := f.withSteps(s.layout(f.Start))
-	if err != nil {
-		return Result{}, err
-	}
 	p, err := newPlayer(ctx, s, f.Start, out)
 	if err != nil {
 		return Result{}, err
 	}
-	res, err := p.repeat(ctx, run, obs)
+	res, err := p.repeat(ctx, f.Run, obs)
 	if err == nil && res.Like(f.Failure) == nil {
 		err = ErrPasses
 	}

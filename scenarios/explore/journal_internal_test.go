@@ -5,15 +5,21 @@ import (
 	"testing"
 	"time"
 
+	"github.com/unibus/unibus/faults"
 	"github.com/unibus/unibus/reports/history"
+	"github.com/unibus/unibus/scenarios/internal/plan/planner"
 	"github.com/unibus/unibus/sut/cluster/simulation"
 )
 
 // The record has what happened, and not what was planned: a crash counts from its change to the disk.
 func TestJournal(t *testing.T) {
 	const s = Offset(time.Second)
-	in := injector3(Fault{Kind: CutLink, Node: 3, For: 2 * s}, Fault{Kind: Crash, Node: 1, For: 9 * s, Step: 1},
-		Fault{Kind: Crash, Node: 2, For: 2 * s, Step: 1})
+	crash := planner.BaseArgs("crash")
+	crash.Write = 1
+	withPower := crash
+	withPower.PowerFailure, withPower.Keep = true, new(0)
+	in := injector3(cutLink("n3", "n1", 2*s), stepWith("n1", "crash", 9*s, withPower),
+		stepWith("n2", "crash", 2*s, withPower))
 	w := simulation.New(nil, 1, nodes, simulation.LAN)
 	defer w.Close()
 	in.watch(w)
@@ -32,7 +38,7 @@ func TestJournal(t *testing.T) {
 		got[0].Healed != start+int64(2*s) || got[1].Name != "crash[n1]#2" || got[1].InForce != start+int64(s) {
 		t.Errorf("the record has the faults %+v", got)
 	}
-	killed := injector3(Fault{Kind: Crash, Node: 1, Keep: -1}).changes[0].fault.traits
+	killed := injector3(stepWith("n1", "crash", 0, crash)).changes[0].fault.traits
 	if killed.Has(history.FaultLosesUnsynced) || got[1].Traits != killed|history.FaultLosesUnsynced {
 		t.Errorf("a crash has the traits %b, and with the power %b", killed, got[1].Traits)
 	}
@@ -43,7 +49,7 @@ func TestJournal(t *testing.T) {
 
 // Without the skew a wrong clock would excuse the loss of any message that has a maximum age.
 func TestJournalSaysHowWrongAClockWas(t *testing.T) {
-	f := injector3(Fault{Kind: ClockBack, Node: 1, Ahead: -Offset(time.Minute)}).changes[0].fault
+	f := injector3(stepWith("n1", "clock-back", 0, planner.Args{Offset: faults.Duration(time.Minute)})).changes[0].fault
 	if got := (journal{{fault: f}}).events()[0].Data[history.DataSkew]; got != 60.0 {
 		t.Errorf("the skew is %v", got)
 	}

@@ -24,7 +24,7 @@ const mixedNeighboursPercent = 15
 // choose any of these disable neighbours.
 func (s Setup) withNeighbours(o Options) (Options, error) {
 	defaultCluster := s.Experiment == "" && s.Nodes == 0
-	defaultOptions := o.FaultsFor == 0 && len(slices.Concat(o.Verbs, o.Kinds, o.Workloads, o.Features, o.Topologies)) == 0
+	defaultOptions := o.FaultsFor == 0 && len(slices.Concat(o.Verbs, o.Workloads, o.Features, o.Topologies)) == 0
 	isMembershipd := s.job.Build.Kind.Server().HasControlAPI()
 	possible := isMembershipd && defaultCluster && defaultOptions
 	requested := slices.Contains(o.Stages, guest.StageScript)

@@ -30,9 +30,6 @@ func (f Finding) Plan() (plan.Plan, error) {
 	if err != nil {
 		return base, err
 	}
-	if f.Run, err = f.withSteps(base.Topology); err != nil {
-		return base, err
-	}
 	return f.planOn(base), nil
 }
 

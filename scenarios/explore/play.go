@@ -195,7 +195,7 @@ func (p *player) play(ctx context.Context, w *simulation.World, in *injector, ru
 			obs.pause(w, in, now(), func() branchPoint { return branchPointAt(w, in, run, now()) })
 		}
 	}
-	res := Result{Run: run.withFaults(p.job.Topology), Hash: w.Hash(), Virtual: time.Duration(now()),
+	res := Result{Run: run, Hash: w.Hash(), Virtual: time.Duration(now()),
 		faultsBeganAt: simulation.Epoch.Add(p.begin)}
 	if err := output.Check(harness, maxRun); err != nil {
 		return res, err
@@ -223,7 +223,7 @@ func (p *player) play(ctx context.Context, w *simulation.World, in *injector, ru
 // cutShort is the result of a run that ends with a busy loop. Of its claims only that about exits
 // can be judged.
 func (p *player) cutShort(ctx context.Context, w *simulation.World, in *injector, run Run, f Failure) (Result, error) {
-	res := Result{Run: run.withFaults(p.job.Topology), Hash: w.Hash(), Virtual: w.Now() - p.begin}
+	res := Result{Run: run, Hash: w.Hash(), Virtual: w.Now() - p.begin}
 	h, err := exitsSoFar(ctx, w, in.journal)
 	if err != nil {
 		return res, err

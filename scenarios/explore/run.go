@@ -39,12 +39,8 @@ type Run struct {
 	Reseeds []Reseed `json:"reseeds"`
 	// Steps are the faults and operator actions. Each must have a start time.
 	Steps []engine.StepSpec `json:"steps,omitempty"`
-	// Faults lists the steps that a [Fault] can describe. If a caller sets or changes Faults, it replaces those
-	// steps. New code should use Steps.
-	Faults []Fault `json:"faults,omitempty"`
 
-	returnedFaults []Fault        // Faults as returned to the caller, to detect changes
-	script         *script.Script // replaces the workloads and steps; nil for none
+	script *script.Script // replaces the workloads and steps; nil for none
 }
 
 // A Start describes a cluster and its workloads at the time when the faults begin.

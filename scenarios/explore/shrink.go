@@ -25,10 +25,6 @@ const (
 // that is a script of a few of them. Otherwise the run keeps its workloads and seeds, and gets a simpler start
 // and fewer, simpler faults. Report is called after each try with the smallest run so far.
 func Shrink(ctx context.Context, setup Setup, f Finding, report func(tries int, best Run)) (Finding, error) {
-	var err error
-	if f.Run, err = f.withSteps(setup.layout(f.Start)); err != nil {
-		return f, err
-	}
 	p, err := newPlayer(ctx, setup, f.Start, Output{})
 	if err != nil {
 		return f, err
@@ -150,7 +146,6 @@ func onFewerNodes(r *Run, topology string) bool {
 	t := variant.LayoutOf(r.Variant, 0)
 	impossible := func(step engine.StepSpec) bool { return r.checkStep(step, t) != nil }
 	r.Steps = slices.DeleteFunc(slices.Clone(r.Steps), impossible)
-	*r = r.withFaults(t)
 	return changed
 }
 

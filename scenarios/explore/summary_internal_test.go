@@ -13,7 +13,7 @@ func shard(t *testing.T, s Summary, faults int) string {
 	f := Finding{Format: FindingFormat, Failure: Failure{Claim: "converged", Code: "late"},
 		Run: Run{Reseeds: []Reseed{{}}}}
 	for range faults {
-		f.Faults = append(f.Faults, Fault{Kind: Kill, Node: 1})
+		f.Steps = append(f.Steps, stepOn("n1", "kill", 0, 0))
 	}
 	s.Shards, s.Failed = 2, map[string]int{f.Name(): 1}
 	for _, err := range []error{s.Write(dir), f.Write(FindingFile(dir, f.Name()))} {
@@ -33,7 +33,7 @@ func TestMerge(t *testing.T) {
 	if err != nil || !reflect.DeepEqual(got, want) {
 		t.Errorf("got %#v, want %#v (%v)", got, want, err)
 	}
-	if len(found) != 1 || len(found[0].Faults) != 1 {
+	if len(found) != 1 || len(found[0].Steps) != 1 {
 		t.Errorf("got the findings %+v, want the one with one fault", found)
 	}
 	for reason, dirs := range map[string][]string{

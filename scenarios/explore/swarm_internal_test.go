@@ -44,8 +44,7 @@ func TestTheSwarmDrawsEverything(t *testing.T) {
 				t.Errorf("seed %d: Calm is %t, but the run has the faults %v", seed, r.Calm, run.Steps)
 			}
 			left = without(left, slices.Concat(varietyOf(r.Variant), r.Workloads, []string{r.Stage})...)
-			f := Finding{Format: FindingFormat, Target: s.Target, Failure: Failure{Claim: "a", Code: "b"},
-				Run: run.withFaults(s.layout(r.Start))}
+			f := Finding{Format: FindingFormat, Target: s.Target, Failure: Failure{Claim: "a", Code: "b"}, Run: run}
 			f.FailoverAfter = s.failoverAfter()
 			if err := f.Write(file); err != nil {
 				t.Fatal(err)

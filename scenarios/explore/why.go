@@ -20,10 +20,6 @@ type Chance struct {
 // faults and other random events. Where the share of failing runs jumps, something happened that
 // made the failure likely.
 func Why(ctx context.Context, s Setup, f Finding, moments, branches int, report func(Chance)) error {
-	var err error
-	if f.Run, err = f.withSteps(s.layout(f.Start)); err != nil {
-		return err
-	}
 	p, err := newPlayer(ctx, s, f.Start, Output{})
 	if err != nil {
 		return err
@@ -70,14 +66,10 @@ func Variations(ctx context.Context, s Setup, run Run, n int) iter.Seq2[Result, 
 
 func (s Setup) variations(ctx context.Context, run Run, n int, sameCluster uint64) iter.Seq2[Result, error] {
 	return func(yield func(Result, error) bool) {
-		run, err := run.withSteps(s.layout(run.Start))
-		if err != nil {
-			yield(Result{}, err)
-			return
-		}
 		var p *player
 		for i := range uint64(n) {
 			var res Result
+			var err error
 			if start := run.Start; i%sameCluster == 0 {
 				start.Seed += i
 				p, err = newPlayer(ctx, s, start, Output{})

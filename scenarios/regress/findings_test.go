@@ -11,6 +11,7 @@ import (
 
 	"github.com/unibus/unibus/scenarios/explore"
 	"github.com/unibus/unibus/scenarios/internal/explore/bugs"
+	"github.com/unibus/unibus/sut/cluster"
 	"github.com/unibus/unibus/sut/cluster/program"
 )
 
@@ -85,9 +86,10 @@ func (b builds) setup(t *testing.T, target explore.Target) explore.Setup {
 func mustPass(t *testing.T, s explore.Setup, f explore.Finding) {
 	t.Helper()
 	if f.Nodes == 1 {
-		for _, fault := range f.Faults {
-			for _, fault.Node = range []int{2, 3} {
-				f.Faults = append(f.Faults, fault)
+		for _, step := range f.Steps {
+			for _, node := range []cluster.NodeID{"n2", "n3"} {
+				step.Target.Nodes = []cluster.NodeID{node}
+				f.Steps = append(f.Steps, step)
 			}
 		}
 	}

@@ -48,16 +48,15 @@ type Space struct {
 
 	// The remaining fields apply to timelines.
 
-	Forming            bool            // the timeline runs while the nodes start for the first time
-	MaxAge             time.Duration   // the shortest remaining lifetime of any message; 0 if none expires
-	NeedsTimelyExpiry  bool            // a claim requires that messages do not expire late
-	VerbsByWorkload    [][]string      // for each workload, the verbs that are most likely to break its claims
-	FixedArgs          map[string]Args // by verb, parameters to use instead of random ones
-	OnlyVerbs          []string        // if set, timelines use these verbs instead of a random subset of Verbs
-	Gap                time.Duration   // the mean time between faults; if 0, each timeline picks its own
-	HasUnlistedObjects bool            // clients create streams and consumers that are not in Objects
-	MayRemoveNodes     bool            // peer-remove may remove a node from a cluster of five or more
-	MayCorruptFiles    bool            // files may be damaged, truncated or removed, whatever the server promises
+	Forming            bool          // the timeline runs while the nodes start for the first time
+	MaxAge             time.Duration // the shortest remaining lifetime of any message; 0 if none expires
+	NeedsTimelyExpiry  bool          // a claim requires that messages do not expire late
+	VerbsByWorkload    [][]string    // for each workload, the verbs that are most likely to break its claims
+	OnlyVerbs          []string      // if set, timelines use these verbs instead of a random subset of Verbs
+	Gap                time.Duration // the mean time between faults; if 0, each timeline picks its own
+	HasUnlistedObjects bool          // clients create streams and consumers that are not in Objects
+	MayRemoveNodes     bool          // peer-remove may remove a node from a cluster of five or more
+	MayCorruptFiles    bool          // files may be damaged, truncated or removed, whatever the server promises
 }
 
 // An Object is a stream or a consumer of the plan.

@@ -200,11 +200,8 @@ func (s Space) randomAction(rng *rand.Rand, action faults.Definition) engine.Ste
 
 // randomNodeFault returns an untimed step for a fault on nodes.
 func (s Space) randomNodeFault(rng *rand.Rand, fault faults.Definition) engine.StepSpec {
-	args, fixed := s.FixedArgs[fault.Name]
-	if !fixed {
-		allowPowerFailure := slices.Contains(s.Verbs, "power-failure")
-		args = drawArgs(rng, fault.Name, allowPowerFailure)
-	}
+	allowPowerFailure := slices.Contains(s.Verbs, "power-failure")
+	args := drawArgs(rng, fault.Name, allowPowerFailure)
 	step := engine.StepSpec{Verb: fault.Name, Target: s.drawNodes(rng, fault), Args: args.JSON()}
 	if s.MayCorruptFiles && fault.Name == "damage" { // also damage that the server does not promise to survive
 		step.Args = drawCorruption(rng)
