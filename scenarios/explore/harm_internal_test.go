@@ -36,17 +36,19 @@ func TestABaselineThatFailsTooExcusesNoHarmToData(t *testing.T) {
 	}
 }
 
-func TestASharedLossIsKnownOnlyInItsSituation(t *testing.T) {
-	for _, c := range []struct{ code, detail, known string }{
+func TestNoKnownBugExcusesALossOnMembershipd(t *testing.T) {
+	for _, c := range []struct{ code, detail, onServer string }{
 		{"copy-differs", "Stream M [R1, file, discard_new, mirror] has another message there.", "mirror-shifted"},
 		{"copy-differs", "Stream M [R3, file, discard_new, mirror] has another message there.", ""},
-		{"condition-ignored", "Stream S [R3, file] expected 0, and its wildcard filter was at 1.", ""},
+		{"condition-ignored", "Stream S [R3, file] expected 0, and its wildcard filter was at 1.", "expected-wildcard"},
 		{"condition-ignored", "Stream S [R3, file] expected 0, and its subject was at 1.", ""},
 	} {
-		r := Result{build: "membershipd"}
-		r.fail("model-allows", c.code, symptom{detail: c.detail})
-		if f := (Setup{}).Finding(r, r.Failed[0]); f.Known != c.known || f.Loss != (c.known == "") {
-			t.Errorf("%s It is known as %q, and a loss: %t", c.detail, f.Known, f.Loss)
+		for build, known := range map[string]string{"membershipd": "", "nats-server@v2.15.3": c.onServer} {
+			r := Result{build: build}
+			r.fail("model-allows", c.code, symptom{detail: c.detail})
+			if f := (Setup{}).Finding(r, r.Failed[0]); f.Known != known || f.Loss != (build == "membershipd") {
+				t.Errorf("%s On %s it is known as %q, and a loss: %t", c.detail, build, f.Known, f.Loss)
+			}
 		}
 	}
 }

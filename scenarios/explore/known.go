@@ -18,8 +18,7 @@ import (
 
 // This file recognises known nats-server bugs (package bugs) in the failures of a run, so that a search for bugs
 // reports only what is new. Two kinds of failure are never written off as known: a regression against the baseline,
-// which is an earlier build, and data loss on membershipd, unless it is listed as accepted or [bugs.MayExcuseLoss]
-// allows it.
+// which is an earlier build, and data loss on membershipd, unless it is listed as accepted.
 //
 // A Failure names a failed check, and its symptom holds the details from one run. A signature is the pattern by which
 // package bugs recognises a bug from a failure's name, text, steps and logs.
@@ -57,21 +56,20 @@ func DescribeBug(name string) string {
 //
 //   - known: the known bug whose signature f matches, unless f is a loss;
 //   - accepted: f is on the list of membershipd's investigated and accepted failures;
-//   - loss: membershipd lost or altered data, and neither that list nor [bugs.MayExcuseLoss] allows it.
+//   - loss: membershipd lost or altered data, and f is not on that list.
 func (r Result) matchKnownBug(f Failure, s symptom) symptom {
 	logsByNode := r.logs.text
 	marks := Finding{Target: Target{Nodes: len(logsByNode)}, Failure: f, Errors: s.errors, Run: r.Run}.Marks()
 	marks.Stream = s.stream
 	marks.Logs = slices.Collect(maps.Values(logsByNode))
-	known := bugs.Recognise(r.build, marks)
 	if r.build == string(engine.DefaultKind) { // membershipd
 		s.accepted = bugs.Accepted(marks, r.streamOptions[s.stream])
 		// If the symptom does not state its harm, the failure's code implies it.
 		harm := cmp.Or(s.harm, check.Spec{}.Harm(check.Result{Code: f.Code}))
-		s.loss = harm.ToData() && !s.accepted && !bugs.MayExcuseLoss(known)
+		s.loss = harm.ToData() && !s.accepted
 	}
 	if !s.loss {
-		s.known = known
+		s.known = bugs.Recognise(r.build, marks)
 	}
 	return s
 }

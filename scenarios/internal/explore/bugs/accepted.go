@@ -35,10 +35,6 @@ func Accepted(f Failure, options string) bool {
 	})
 }
 
-// MayExcuseLoss reports whether the known bug id may excuse a loss on membershipd. This bug occurs without any
-// fault, and is no more frequent on membershipd than on nats-server.
-func MayExcuseLoss(id string) bool { return id == "mirror-shifted" }
-
 func hasAll(have, wanted []string) bool {
 	return !slices.ContainsFunc(wanted, func(w string) bool { return !slices.Contains(have, w) })
 }
