@@ -25,7 +25,8 @@ func (c Answers) judge(h *history.History) (judgement, error) {
 			answered++
 		}
 		if op.Answer != "" {
-			wrong.add(atOps(op), "%s %d by %s (%s %s): %s", op.Kind, op.ID, op.Client, op.Target, op.Key, op.Answer)
+			wrong.add(atOps(op).about(About{Facts: []string{string(op.Kind)}, Object: op.Target, Quote: op.Answer}),
+				"%s %d by %s (%s %s): %s", op.Kind, op.ID, op.Client, op.Target, op.Key, op.Answer)
 		}
 	}
 	return judgement{

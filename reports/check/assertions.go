@@ -48,7 +48,8 @@ func (c Assertions) judge(h *history.History) (judgement, error) {
 		}
 		messages[e.Name] = true
 		if holds, _ := e.Data[DataHolds].(bool); !holds {
-			failed.add(atTime(e.At), "%s on %s: %s", e.Name, strings.Join(e.Nodes, ", "), orDash(e.Detail))
+			failed.add(atTime(e.At).about(About{Quote: e.Name + ": " + orDash(e.Detail)}),
+				"%s on %s: %s", e.Name, strings.Join(e.Nodes, ", "), orDash(e.Detail))
 		}
 	}
 	return judgement{

@@ -104,6 +104,8 @@ type Witness struct {
 	Instance string `json:"app,omitempty"`
 	Stream   string `json:"stream,omitempty"`
 	Message  string `json:"message,omitempty"` // the unique value of its request, or else the key of a rule
+
+	About *About `json:"-"` // nil if the code of the result says it all. No file has it.
 }
 
 // Result of one checker on one history.
@@ -121,6 +123,8 @@ type Result struct {
 	Suspects []string `json:"suspects,omitempty"`
 	// Further has the occurrences of a Fail beyond Witnesses, to find its cause. They may lack a text. No file has them.
 	Further []Witness `json:"-"`
+	// OtherCodes are the codes of the less important violations that a Fail has too. No file has them.
+	OtherCodes []string `json:"-"`
 }
 
 // Warning is something that a history suggests, and does not prove. It changes no verdict.

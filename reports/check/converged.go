@@ -63,7 +63,9 @@ func (c Converged) judge(h *history.History) (judgement, error) {
 		case c.underReplicated(v):
 			wrong, why = under, fmt.Sprintf("the smallest R was %d", v.Replicas)
 		case !v.OK || !v.Current || len(v.Ready) < cmp.Or(v.Members, c.Nodes, defaultNodes) || c.buckets() > v.Buckets:
-			wrong, why = failed, complaint(h, e.At, v)+fmt.Sprintf("ready: %s; all replicas current: %t; %s",
+			said := complaint(h, e.At, v)
+			at = at.about(About{Event: &e, Quote: said})
+			wrong, why = failed, said+fmt.Sprintf("ready: %s; all replicas current: %t; %s",
 				orDash(strings.Join(v.Ready, ", ")), v.Current, orDash(v.Why))
 			if c.Buckets >= 0 {
 				why += fmt.Sprintf("; buckets: %d", v.Buckets)

@@ -46,6 +46,11 @@ type ExitCause struct {
 	Sentence string
 	First    int64 // when the first server did so, or was told to stop; ns in the record
 
+	// These fields say the same as Sentence.
+	Ending string // "code-1" or "signal-9"; "" for a panic or a hang
+	Said   string // the panic or the last error, without numbers
+	Frame  string // the function that panicked
+
 	exits []history.Exit
 }
 
@@ -63,17 +68,18 @@ func (c Exits) Causes(h *history.History) []ExitCause {
 func (c Exits) classify(h *history.History) (causes []ExitCause, byMachine []history.Exit) {
 	plan := readExitPlan(h)
 	for _, x := range nodeExits(h, history.NodeExited) {
-		code, sentence := c.unplanned(plan, x)
-		if code == "" {
+		cause := c.unplanned(plan, x)
+		if cause.Code == "" {
 			continue
 		}
 		if x.Machine != "" {
 			byMachine = append(byMachine, x)
 			continue
 		}
-		i := slices.IndexFunc(causes, func(c ExitCause) bool { return c.Sentence == sentence })
+		i := slices.IndexFunc(causes, func(c ExitCause) bool { return c.Sentence == cause.Sentence })
 		if i < 0 {
-			i, causes = len(causes), append(causes, ExitCause{Code: code, Sentence: sentence, First: cmp.Or(x.StopAt, x.At)})
+			cause.First = cmp.Or(x.StopAt, x.At)
+			i, causes = len(causes), append(causes, cause)
 		}
 		causes[i].exits = append(causes[i].exits, x)
 	}
@@ -83,32 +89,38 @@ func (c Exits) classify(h *history.History) (causes []ExitCause, byMachine []his
 	return causes, byMachine
 }
 
-// unplanned returns what is wrong with an exit, or "".
-func (c Exits) unplanned(plan *exitPlan, x history.Exit) (code, sentence string) {
+// unplanned returns what is wrong with an exit. Its Code is "" if nothing is.
+func (c Exits) unplanned(plan *exitPlan, x history.Exit) ExitCause {
 	killed := x.Killed && x.Code == exitKilled
+	said, ending := withoutNumbers(x.Said), fmt.Sprintf("code-%d", x.Code)
 	switch {
 	case x.Panicked && plan.starved(x):
-		return "", ""
+		return ExitCause{}
 	case x.Panicked:
-		sentence = fmt.Sprintf("A server panicked: %q", withoutNumbers(x.Said))
-		if frame, _, _ := strings.Cut(x.Frames, "\n"); frame != "" {
+		sentence := fmt.Sprintf("A server panicked: %q", said)
+		frame, _, _ := strings.Cut(x.Frames, "\n")
+		if frame != "" {
 			sentence += " in " + frame
 		}
-		return CodePanicked, sentence + "."
+		return ExitCause{Code: CodePanicked, Said: said, Frame: frame, Sentence: sentence + "."}
 	case killed && x.Stops > 0 && x.At-plan.freeToStop(x) >= int64(StopLimit):
-		return CodeHung, "A server hung at its stop, and had to be killed."
+		return ExitCause{Code: CodeHung, Sentence: "A server hung at its stop, and had to be killed."}
 	case killed || c.stoppedCleanly(x) || plan.asked(x):
-		return "", ""
+		return ExitCause{}
 	case plan.announced(x): // it uses up the announcement
-		return "", ""
+		return ExitCause{}
 	case plan.caused(x, c.Membershipd): // it may use up the excuse that a damaged file gives
-		return "", ""
+		return ExitCause{}
 	case x.Code > exitBySignal && x.Code != 255:
-		return CodeExited, fmt.Sprintf("A server was ended by signal %d, which no fault sent.", x.Code-exitBySignal)
+		signal := x.Code - exitBySignal
+		return ExitCause{Code: CodeExited, Ending: fmt.Sprintf("signal-%d", signal),
+			Sentence: fmt.Sprintf("A server was ended by signal %d, which no fault sent.", signal)}
 	case x.Code == 0 || x.Said == "": // an earlier error may have nothing to do with it
-		return CodeExited, fmt.Sprintf("A server exited by itself with code %d.", x.Code)
+		return ExitCause{Code: CodeExited, Ending: ending,
+			Sentence: fmt.Sprintf("A server exited by itself with code %d.", x.Code)}
 	}
-	return CodeExited, fmt.Sprintf("A server exited with code %d: %q.", x.Code, withoutNumbers(x.Said))
+	return ExitCause{Code: CodeExited, Ending: ending, Said: said,
+		Sentence: fmt.Sprintf("A server exited with code %d: %q.", x.Code, said)}
 }
 
 func (c Exits) stoppedCleanly(x history.Exit) bool {

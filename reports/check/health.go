@@ -159,7 +159,8 @@ func (c HealthCheck) judgeAnswers(samples []history.Health, wrong *violation) {
 			case c.Want == WantEnds200:
 				at = at.withDelays(abandonedWaitDelay(Span{first, x.At}))
 			}
-			wrong.add(at, "%s answered %d on its %s endpoint: %s", x.Node, x.Code, c.Probe, orDash(x.Reason))
+			wrong.add(at.about(About{Quote: x.Reason}), "%s answered %d on its %s endpoint: %s",
+				x.Node, x.Code, c.Probe, orDash(x.Reason))
 		}
 	}
 }

@@ -50,7 +50,7 @@ func (c JetStream) judge(h *history.History) (judgement, error) {
 		ofRule := &violation{code: rule.Code, promise: rule.Promise}
 		for _, v := range report.Violations {
 			if v.Rule == rule {
-				ofRule.add(moment{time: v.At, ops: v.Ops}, "%s", v.Text)
+				ofRule.add(moment{time: v.At, ops: v.Ops}.about(About{Facts: v.Facts, Quote: v.Quote}), "%s", v.Text)
 			}
 		}
 		if ofRule.count > 0 {

@@ -62,6 +62,9 @@ func (j judgement) result() Result {
 	var reasons []string
 	for _, v := range occurred {
 		reasons = append(reasons, v.sentence())
+		if v.code != r.Code {
+			r.OtherCodes = append(r.OtherCodes, v.code)
+		}
 	}
 	r.Reason = strings.Join(reasons, " ")
 	r.Witnesses, r.Further = cutWitnesses(occurrences(occurred...))
@@ -156,7 +159,8 @@ func (v *violation) add(at moment, witness string, args ...any) {
 		v.delayedCount, v.delays = v.delayedCount+1, append(v.delays, at.delays...)
 	}
 	if len(v.witnesses) < MaxWitnesses {
-		v.witnesses = append(v.witnesses, Witness{Text: fmt.Sprintf(witness, args...), At: at.time, Ops: at.ops})
+		v.witnesses = append(v.witnesses, Witness{Text: fmt.Sprintf(witness, args...), At: at.time, Ops: at.ops,
+			About: at.fields})
 	} else {
 		v.furtherTimes = append(v.furtherTimes, at.time)
 	}
@@ -167,6 +171,7 @@ type moment struct {
 	time   int64
 	ops    []int64
 	delays []delay
+	fields *About
 }
 
 func atTime(t int64) moment { return moment{time: t} }
@@ -190,8 +195,7 @@ func inMillis(name string, ms float64) Figure {
 	return Figure{Name: name, Value: round(ms), Unit: "ms"}
 }
 
-// plural returns n with the words that suit it, such as "1 stream" or "2 streams". Do not use it in the sentence of a
-// violation that fails a claim: a stored finding is identified by that sentence, whatever its numbers.
+// plural returns n with the words that suit it, such as "1 stream" or "2 streams".
 func plural(n int, one, many string) string {
 	if n == 1 {
 		return "1 " + one

@@ -97,6 +97,14 @@ func (b Bound) missedBy(e *history.Event) string {
 	return fmt.Sprintf("%s: %q is %s, and must be %s", measurement(e), b.Figure, decimal(v), b.words())
 }
 
+// about returns the fields for what [Bound.missedBy] says.
+func (b Bound) about(e *history.Event) About {
+	if b.isOutcome() {
+		return About{Event: e, Quote: e.Detail}
+	}
+	return About{Event: e, Facts: []string{b.Figure}}
+}
+
 func (b Bound) holds(v float64) bool {
 	return (b.AtLeast == nil || v >= *b.AtLeast) && (b.AtMost == nil || v <= *b.AtMost)
 }
@@ -134,9 +142,9 @@ func (c Measured) judge(h *history.History) (judgement, error) {
 			case i < len(c.Needs):
 				j.whyInconclusive = cmp.Or(j.whyInconclusive, inconclusive(CodeTooFewTries, "%s.", b.missedBy(e)))
 			case b.Figure == FigureFailed:
-				beyond.add(atTime(e.At).withDelays(failedWaits(e)...), "%s", b.missedBy(e))
+				beyond.add(atTime(e.At).withDelays(failedWaits(e)...).about(b.about(e)), "%s", b.missedBy(e))
 			default:
-				beyond.add(atTime(e.At), "%s", b.missedBy(e))
+				beyond.add(atTime(e.At).about(b.about(e)), "%s", b.missedBy(e))
 			}
 		}
 		for _, p := range c.Same {

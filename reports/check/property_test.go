@@ -111,15 +111,18 @@ func TestSelfTestsLeaveTheOriginal(t *testing.T) {
 func TestSelfTestsRepeat(t *testing.T) {
 	t.Parallel()
 	w := newWorld(3, 2, 2, 100*ms, 0.1)
-	run := func() (out []string) {
+	run := func() (out []string, results []check.Result) {
 		for _, s := range goodSpecs() {
 			for _, x := range check.RunSelfTests(s, &w.h, 9) {
-				out = append(out, fmt.Sprint(x.Corruption.Name, x.Applied, x.Result, x.Detected, x.Note))
+				out = append(out, fmt.Sprint(x.Corruption.Name, x.Applied, x.Detected, x.Note))
+				results = append(results, x.Result)
 			}
 		}
-		return out
+		return out, results
 	}
-	if !slices.Equal(run(), run()) {
+	first, firstResults := run()
+	second, secondResults := run()
+	if !slices.Equal(first, second) || !reflect.DeepEqual(firstResults, secondResults) {
 		t.Error("the same seed gave different corruptions or results")
 	}
 }

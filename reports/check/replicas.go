@@ -174,12 +174,15 @@ func (c ReplicaAgreement) judgeTarget(set replicaSet, target string, want int, a
 				inconclusive(CodeUnreadable, "%s's replica of %s has no digest.", node, target))
 			continue
 		case r.Damaged > 0 && r.Damage != "":
-			a.damaged.add(atTime(r.At), "%s's replica of %s is damaged in %s", node, target, r.Damage)
+			a.damaged.add(atTime(r.At).about(About{Object: target, Quote: r.Damage}),
+				"%s's replica of %s is damaged in %s", node, target, r.Damage)
 		case r.Damaged > 0 || r.Deleted > 0 && !c.AllowDeleted:
-			a.damaged.add(atTime(r.At), "%s's replica of %s (%s): %d damaged records, %d sequences missing inside, %d "+
-				"messages from %d to %d", node, target, set.source, r.Damaged, r.Deleted, r.Msgs, r.First, r.Last)
+			a.damaged.add(atTime(r.At).about(About{Object: target}),
+				"%s's replica of %s (%s): %d damaged records, %d sequences missing inside, %d messages from %d to %d",
+				node, target, set.source, r.Damaged, r.Deleted, r.Msgs, r.First, r.Last)
 		case wasDamaged:
-			a.damaged.add(atTime(earlier.At), "%s's replica of %s was damaged in %s", node, target, earlier.Damage)
+			a.damaged.add(atTime(earlier.At).about(About{Object: target, Quote: earlier.Damage}),
+				"%s's replica of %s was damaged in %s", node, target, earlier.Damage)
 		}
 		readable = append(readable, r)
 	}
@@ -191,8 +194,8 @@ func (c ReplicaAgreement) judgeTarget(set replicaSet, target string, want int, a
 		return
 	}
 	if lack := want - present; lack > 0 && len(set.newest) >= want {
-		a.missing.add(moment{}, "%s has %d replicas on %d nodes (%s), %d are needed", target, present, len(set.newest),
-			set.source, want)
+		a.missing.add(moment{}.about(About{Object: target}), "%s has %d replicas on %d nodes (%s), %d are needed",
+			target, present, len(set.newest), set.source, want)
 		a.missing.count += lack - 1
 	}
 	compareReplicas(a.lags[target].withoutLagging(readable, a), a.differ)
@@ -257,8 +260,8 @@ func compareReplicas(rs []history.Replica, differ *violation) {
 	}
 	for _, r := range rs {
 		if contentOf(r) != contentOf(most) {
-			differ.add(atTime(r.At), "%s (%s): %s has %s, %s has %s", r.Target, r.Source, r.Node, describe(r), most.Node,
-				describe(most))
+			differ.add(atTime(r.At).about(About{Object: r.Target, Replicas: []history.Replica{r, most}}),
+				"%s (%s): %s has %s, %s has %s", r.Target, r.Source, r.Node, describe(r), most.Node, describe(most))
 		}
 	}
 }

@@ -274,7 +274,7 @@ func (r *Run) watchConvergence(ctx context.Context, want observe.Want, limit tim
 func (r *Run) recordConvergence(when string, began time.Time, p observe.Progress) {
 	c := history.Convergence{
 		OK: p.OK, Seconds: time.Since(began).Seconds(), Ready: p.Ready, Buckets: p.Buckets, Replicas: p.Replicas,
-		Current: p.Current, Identical: p.Identical, Why: p.Why,
+		Current: p.Current, Identical: p.Identical, Why: p.Why, Unmet: string(p.Condition), Stream: p.Stream,
 	}
 	if len(r.Scenario.Topology.Clusters) > 0 {
 		c.Members = len(r.Cluster.Nodes())

@@ -92,14 +92,11 @@ func conflictsOnApp(a, b engine.StepSpec) bool {
 
 func isAppClaim(id string) bool { return strings.HasPrefix(id, "app-") }
 
-// appCausePrefix precedes the claim's text in the cause of an application's failure.
-const appCausePrefix = "not true: "
-
-// appSymptom describes a failed claim about an application. Failures are grouped by the symptom's cause, so the cause
-// omits run-specific details. It does not include the nodes' logs.
+// appSymptom describes a failed claim about an application. The claim and the code identify such a failure by
+// themselves, so its identity is zero.
 func appSymptom(c reports.Claim, res check.Result) symptom {
 	s := symptom{detail: detail(res), promise: c.Text, fix: res.Fix}
-	s.cause = appCausePrefix + strings.TrimSuffix(c.Text, ".")
+	s.cause = "not true: " + strings.TrimSuffix(c.Text, ".")
 	if c.Spec.Checker == (check.Application{}).Name() {
 		s.promise = res.Promise
 	}

@@ -222,7 +222,7 @@ func (e *explorer) compareWithBaseline(ctx context.Context, r *Result) error {
 	cache := &variationCache{run: r.Run}
 	for _, f := range r.Failed {
 		found := e.Finding(*r, f)
-		cause := Cause{Name: f.Name(), Text: found.Cause, Bug: found.Known}
+		cause := causeKey{name: f.Name(), identity: *found.Identity, bug: found.Known}
 		e.mu.Lock()
 		stats := cmp.Or(e.statsByCause[cause], &causeStats{})
 		e.statsByCause[cause] = stats

@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/unibus/unibus/reports/check"
+	"github.com/unibus/unibus/reports/history"
 	"github.com/unibus/unibus/scenarios/internal/explore/leak"
 	"github.com/unibus/unibus/sut/cluster"
 	"github.com/unibus/unibus/sut/cluster/observe"
@@ -15,12 +16,14 @@ import (
 
 // A symptom is one way in which a claim has failed.
 type symptom struct {
-	detail  string  // as it was seen
-	cause   string  // without what differs between two runs that show the same bug
-	promise string  // that is broken
-	fix     string  // that usually mends an application
-	at      int64   // in the history; 0 for its end
-	ops     []int64 // that a violation names
+	detail   string // as it was seen
+	cause    string // for people, without what differs between two runs that show the same bug
+	identity Identity
+	count    int     // how often the promise was broken; 0 if the checker does not say
+	promise  string  // that is broken
+	fix      string  // that usually mends an application
+	at       int64   // in the history; 0 for its end
+	ops      []int64 // that a violation names
 
 	harm check.Harm // 0 if the code of the failure tells it
 
@@ -40,31 +43,43 @@ var toldByWitness = []string{check.CodeWrongAnswer, check.CodeRefused,
 // symptoms returns those of a result that is a failure.
 func symptoms(res check.Result, logs nodeLogs) []symptom {
 	s := symptom{detail: detail(res), cause: withoutRunDetails(res.Reason), promise: res.Promise}
+	s.identity.Facts = joinFacts(res.OtherCodes...)
+	count, _ := res.Figure(strings.ReplaceAll(res.Code, "-", "_"))
+	s.count = int(count)
 	if len(res.Witnesses) == 0 {
 		return []symptom{s}
 	}
 	first := res.Witnesses[0]
+	about := aboutOf(first)
 	s.at = first.At
 	switch {
 	case res.Code == check.CodeAssertion: // they have nothing to do with each other
 		return perWitness(res, "An assertion in the server's code failed: ", withoutRunDetails)
-	case res.Code == check.CodeNotConverged:
-		s = s.stalled(first, logs)
-	case strings.HasPrefix(first.Text, leak.TeardownStepName):
-		_, s.detail, _ = strings.Cut(first.Text, ": ")
+	case res.Code == check.CodeNotConverged && about.Event != nil:
+		s = s.stalled(about, logs)
+	case about.Event != nil && about.Event.Name == leak.TeardownStepName:
+		s.detail = about.Event.Detail
 		s.cause = withoutRunDetails(s.detail)
+		s.identity = Identity{Object: goFunctions(s.cause)}
 		s.promise = "A server gives back what it held for clients and streams that are gone."
 	case res.Code == check.CodeOutOfBounds: // a client was not served
 		s.detail = noWrites.ReplaceAllString(first.Text,
 			"$1 must take writes again after the faults, but accepted too few or none in $2.")
-		s.cause = withoutRunDetails(first.Text)
+		s.cause, s.identity = withoutRunDetails(first.Text), identityOf(about, withoutRunDetails)
 		s = s.with(logs.lastErrors(first.At, nil))
-	case res.Code == check.CodeReplicasDiffer && twoReplicas.MatchString(first.Text):
+	case res.Code == check.CodeReplicasDiffer && comparesStreams(about):
 		return diverged(res)
 	case slices.Contains(toldByWitness, res.Code):
-		s.cause = withoutRunDetails(first.Text)
+		s.cause, s.identity = withoutRunDetails(first.Text), identityOf(about, withoutRunDetails)
 	}
 	return []symptom{s}
+}
+
+func aboutOf(w check.Witness) check.About { return *cmp.Or(w.About, &check.About{}) }
+
+// identityOf returns the identity that a witness gives a failure. general removes the particulars of the run.
+func identityOf(about check.About, general func(string) string) Identity {
+	return Identity{Facts: joinFacts(about.Facts...), Object: general(about.Object), Quote: general(about.Quote)}
 }
 
 // violations returns the symptoms of one broken rule of the model.
@@ -72,24 +87,12 @@ func violations(res check.Result) []symptom {
 	return perWitness(res, "", anonymous)
 }
 
-func perWitness(res check.Result, prefix string, cause func(string) string) (all []symptom) {
+func perWitness(res check.Result, prefix string, general func(string) string) (all []symptom) {
 	for _, w := range res.Witnesses {
-		all = append(all, symptom{detail: prefix + w.Text, cause: cause(w.Text), promise: res.Promise, at: w.At,
-			ops: w.Ops})
+		all = append(all, symptom{detail: prefix + w.Text, cause: general(w.Text),
+			identity: identityOf(aboutOf(w), general), promise: res.Promise, at: w.At, ops: w.Ops})
 	}
 	return all
-}
-
-// Parts of the cause of a stall.
-const notReady, lastErrors = "nodes are ready", "; last errors: "
-
-// sameCause compares the causes of runs with different faults. Those add errors of their own to the logs, so one
-// common error is enough.
-func sameCause(a, b string) bool {
-	a, errorsOfA, _ := strings.Cut(drawnName.ReplaceAllString(a, "${1}N"), lastErrors)
-	b, errorsOfB, _ := strings.Cut(drawnName.ReplaceAllString(b, "${1}N"), lastErrors)
-	return a == b && (errorsOfA == "" || errorsOfB == "" ||
-		len(intersectNames(strings.Split(errorsOfA, "; "), strings.Split(errorsOfB, "; "))) > 0)
 }
 
 // with adds to the cause what the nodes have logged. A stall looks the same from outside, whatever
@@ -100,56 +103,62 @@ func (s symptom) with(lines []logLine) symptom {
 		causes = append(causes, l.withoutRunDetails())
 	}
 	if slices.Sort(causes); len(causes) > 0 {
-		s.cause += lastErrors + strings.Join(slices.Compact(causes), "; ")
+		s.identity.Errors = strings.Join(slices.Compact(causes), errorSeparator)
+		s.cause += "; last errors: " + s.identity.Errors
 	}
 	return s
 }
 
 var (
-	// notConverged matches a witness of [check.Converged].
-	notConverged = regexp.MustCompile(`(?s)^(.*?), (\d+)\.\d+ s after the last start: (.*?)ready: (.*?); ` +
-		`all replicas current: \w+; (.*?)(; buckets: -?\d+)?$`)
 	noWrites      = regexp.MustCompile(`wait for \d+ more writes to (\S+) failed: no \d+ successful .* within (\w+)`)
 	inParentheses = regexp.MustCompile(` \([^()]*\)$`)
+	goFunction    = regexp.MustCompile(`\w[\w/]*\.[\w(*).]*\w`)
 )
 
+// goFunctions returns the names of Go functions in text, such as "server.(*msgBlock).flushLoop".
+func goFunctions(text string) string { return strings.Join(goFunction.FindAllString(text, -1), " ") }
+
 // stalled says what a cluster lacked when the harness gave up on it.
-func (s symptom) stalled(w check.Witness, logs nodeLogs) symptom {
-	m := notConverged.FindStringSubmatch(w.Text)
-	if m == nil {
-		s.cause = withoutRunDetails(w.Text)
-		return s.with(logs.lastErrors(w.At, nil))
-	}
-	wait, seconds, complaint, ready, why := m[1], m[2], m[3], m[4], m[5]
-	last := logs.lastErrors(w.At, strings.Split(ready, ", "))
+func (s symptom) stalled(about check.About, logs nodeLogs) symptom {
+	wait, _ := about.Event.Convergence() // the checker has read it too
+	why, complaint := cmp.Or(wait.Why, "-"), about.Quote
+	last := logs.lastErrors(about.Event.At, wait.Ready)
 	s.cause = withoutRunDetails(inParentheses.ReplaceAllString(why, ""))
-	if strings.HasSuffix(why, notReady) && complaint == "" && len(last) > 0 { // the log names the object
+	s.identity = Identity{Facts: wait.Unmet, Object: withoutRunDetails(wait.Stream)}
+	if wait.Unmet == string(observe.NodeNotReady) && complaint == "" && len(last) > 0 { // the log names the object
 		l := last[max(0, slices.IndexFunc(last, func(l logLine) bool { return unhealthy.MatchString(l.text) }))]
 		why += ", and " + l.node + " says: " + l.text
 	}
-	s.detail = fmt.Sprintf("The cluster must recover, but had not after %s s (%s): %s%s.", seconds, wait, complaint, why)
+	s.detail = fmt.Sprintf("The cluster must recover, but had not after %d s (%s): %s%s.", int(wait.Seconds),
+		about.Event.Name, complaint, why)
 	return s.with(last)
 }
 
-// twoReplicas matches a witness of [check.ReplicaAgreement] for a stream.
-var twoReplicas = regexp.MustCompile(`^(\S+) \(\w+\): ` +
-	`((\S+) has (\d+ messages from \d+ to \d+)).*, ((\S+) has (\d+ messages from \d+ to \d+))`)
+// comparesStreams reports whether a witness compares two replicas of a stream, and not of a consumer.
+func comparesStreams(about check.About) bool {
+	return len(about.Replicas) == 2 && about.Replicas[0].Source != history.SourceConsumers
+}
 
 // diverged says which replica of each stream lacks what.
 func diverged(res check.Result) (all []symptom) {
-	figures := func(text string) *observe.Stream {
-		s := &observe.Stream{}
-		_, _ = fmt.Sscanf(text, "%d messages from %d to %d", &s.Msgs, &s.First, &s.Last) // as twoReplicas has matched
-		return s
+	figures := func(r history.Replica) *observe.Stream {
+		return &observe.Stream{Msgs: r.Msgs, First: r.First, Last: r.Last}
+	}
+	holds := func(r history.Replica) string {
+		return fmt.Sprintf("%s has %d messages from %d to %d", r.Node, r.Msgs, r.First, r.Last)
 	}
 	for _, w := range res.Witnesses {
-		s := symptom{detail: w.Text, cause: withoutRunDetails(w.Text), promise: res.Promise, at: w.At}
-		if m := twoReplicas.FindStringSubmatch(w.Text); m != nil {
-			what := m[1] + ": " + cmp.Or(
-				observe.Difference(cluster.NodeID(m[3]), figures(m[4]), cluster.NodeID(m[6]), figures(m[7])),
-				fmt.Sprintf("the replica on %s has other messages than that on %s", m[3], m[6]))
-			s.detail = fmt.Sprintf("All replicas must store the same, but in %s (%s; %s).", what, m[2], m[5])
-			s.cause = withoutRunDetails(what)
+		about := aboutOf(w)
+		s := symptom{detail: w.Text, cause: withoutRunDetails(w.Text), identity: identityOf(about, withoutRunDetails),
+			promise: res.Promise, at: w.At}
+		if comparesStreams(about) {
+			a, b := about.Replicas[0], about.Replicas[1]
+			difference := cmp.Or(observe.Difference(cluster.NodeID(a.Node), figures(a), cluster.NodeID(b.Node), figures(b)),
+				observe.Unmet{Condition: "other-messages",
+					Why: fmt.Sprintf("the replica on %s has other messages than that on %s", a.Node, b.Node)})
+			what := a.Target + ": " + difference.Why
+			s.detail = fmt.Sprintf("All replicas must store the same, but in %s (%s; %s).", what, holds(a), holds(b))
+			s.cause, s.identity.Facts = withoutRunDetails(what), string(difference.Condition)
 		}
 		all = append(all, s)
 	}
@@ -178,6 +187,7 @@ func (s symptom) withOptions(options map[string]string) symptom {
 			s.detail = fmt.Sprintf("%s. The stream is %s [%s].", strings.TrimSuffix(s.detail, "."), name, drawn)
 		}
 		s.stream, s.cause = name, drawnName.ReplaceAllString(s.cause, "${1}N")
+		s.identity = s.identity.withoutDrawnNames()
 		break
 	}
 	return s

@@ -27,25 +27,40 @@ func judged(t *testing.T, ev reports.Evidence, logs map[string]string, events ..
 var converges = reports.Evidence{Claims: []reports.Claim{engine.Claim("converged", "", check.Converged{Buckets: -1})}}
 
 // stalled is a run that has given up after a minute. The log is that of n1.
-func stalled(t *testing.T, why, log string, ready ...string) Result {
+func stalled(t *testing.T, wait history.Convergence, log string, ready ...string) Result {
 	t.Helper()
-	e := history.ConvergedEvent("after the faults", history.Convergence{Seconds: 60, Why: why, Ready: ready})
+	wait.Seconds, wait.Ready = 60, ready
+	e := history.ConvergedEvent("after the faults", wait)
 	e.At = int64(time.Minute)
 	return judged(t, converges, map[string]string{"n1": log, "n2": "", "n3": ""}, e)
 }
 
+var notReady = history.Convergence{Unmet: "node-not-ready", Why: "2 of 3 nodes are ready"}
+
+// streamStall is a wait that ended because of a stream.
+func streamStall(stream, unmet, why string) history.Convergence {
+	return history.Convergence{Unmet: unmet, Stream: stream, Why: stream + ": " + why}
+}
+
 // Each group is one cause, and no two groups are the same.
 func TestCauses(t *testing.T) {
-	const wrn, notReady = "[3] 2030/01/01 00:00:11.952202 [WRN] ", "2 of 3 nodes are ready"
-	const ends = "BUS/A: the replica on n2 lacks the last messages that n1 has (n2 has 8 messages in 1..8)"
+	const wrn = "[3] 2030/01/01 00:00:11.952202 [WRN] "
+	noneReady := history.Convergence{Unmet: notReady.Unmet, Why: "0 of 3 nodes are ready"}
+	ofStream := func(stream, unmet, why string) Result { return stalled(t, streamStall(stream, unmet, why), "") }
 	groups := [][]Result{
-		{stalled(t, ends, ""), stalled(t, "BUS/A: the replica on n1 lacks the last messages that n3 has (n1 has none)", "")},
-		{stalled(t, "BUS/A: the replica on n2 lacks old messages that n1 still has (n2 has 6 messages in 4..9)", "")},
-		{stalled(t, "BUS/S1: has no leader", "")},
-		{stalled(t, "BUS/S2: has no leader", "")},
-		{stalled(t, "BUS/TEMP-0-0: has 2 replicas", ""), stalled(t, "BUS/TEMP-1-12: has 1 replicas", "")},
 		{
-			stalled(t, notReady, ""), stalled(t, "0 of 3 nodes are ready", wrn+"Waiting for routing to be established..."),
+			ofStream("BUS/A", "lacks-last", "the replica on n2 lacks the last messages that n1 has (n2 has 8 in 1..8)"),
+			ofStream("BUS/A", "lacks-last", "the replica on n1 lacks the last messages that n3 has (n1 has none)"),
+		},
+		{ofStream("BUS/A", "lacks-old", "the replica on n2 lacks old messages that n1 still has (n2 has 6 in 4..9)")},
+		{ofStream("BUS/S1", "leaderless", "has no leader")},
+		{ofStream("BUS/S2", "leaderless", "has no leader")},
+		{
+			ofStream("BUS/TEMP-0-0", "replica-missing", "has 2 replicas"),
+			ofStream("BUS/TEMP-1-12", "replica-missing", "has 1 replica"),
+		},
+		{
+			stalled(t, notReady, ""), stalled(t, noneReady, wrn+"Waiting for routing to be established..."),
 			stalled(t, notReady, wrn+"of a node that is ready", "n1", "n2"),
 			stalled(t, notReady, "[3] 2030/01/01 00:01:11.000000 [ERR] after the wait"),
 		},
@@ -122,12 +137,13 @@ func TestEachCauseHasItsFile(t *testing.T) {
 		dir, s := t.TempDir(), Summary{Shard: i + 1, Shards: 2, Failed: map[string]int{"x-y": 2}}
 		for _, cause := range causes {
 			f := Finding{Format: FindingFormat, Failure: Failure{Claim: "x", Code: "y"}, Cause: cause,
-				Run: Run{Reseeds: []Reseed{{}}}}
+				Identity: &Identity{Facts: cause}, Run: Run{Reseeds: []Reseed{{}}}}
 			file, err := f.Save(dir)
 			if again, _ := f.Save(dir); err != nil || again != file {
 				t.Fatalf("the finding is saved as %s and as %s (%v)", file, again, err)
 			}
-			s.Causes = append(s.Causes, Cause{Name: f.Name(), Text: cause, Runs: 1, File: filepath.Base(file)})
+			s.Causes = append(s.Causes, Cause{Name: f.Name(), Text: cause, Identity: f.Identity, Runs: 1,
+				File: filepath.Base(file)})
 		}
 		if err := s.Write(dir); err != nil {
 			t.Fatal(err)
@@ -135,7 +151,7 @@ func TestEachCauseHasItsFile(t *testing.T) {
 		dirs = append(dirs, dir)
 	}
 	s, found, err := Merge(dirs)
-	if err != nil || len(found) != 3 || s.Findings() != 3 || s.CauseOf("x-y", "a").Runs != 2 {
+	if err != nil || len(found) != 3 || s.Findings() != 3 || s.Causes[0].Runs != 2 {
 		t.Errorf("got %#v and %+v (%v)", s, found, err)
 	}
 }

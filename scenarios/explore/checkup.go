@@ -147,7 +147,9 @@ func (r *Result) checkCheckupReport(report *checkup.Report, err error) {
 	endedWell := len(r.Failed) == 0 && !inconclusive && !damagedOnPurpose
 	switch {
 	case err != nil && endedWell:
-		r.failCheckup("no-report", withoutRunDetails(err.Error()), "chaos check has no report, because "+err.Error()+".")
+		cause := withoutRunDetails(err.Error())
+		r.failCheckup("no-report", symptom{cause: cause, identity: Identity{Quote: cause},
+			detail: "chaos check has no report, because " + err.Error() + "."})
 	case err != nil:
 		r.notExamined = append(r.notExamined, "What chaos check says of a run, because "+withoutRunDetails(err.Error())+".")
 	case endedWell:
@@ -163,8 +165,9 @@ func (r *Result) expectNothingCritical(report *checkup.Report) {
 	for _, f := range report.Findings {
 		if f.Severity == checkup.Critical {
 			r.checkups.Alarms = 1
-			r.failCheckup("alarm", f.ID, fmt.Sprintf("All other claims hold, but chaos check finds %s: %s %s",
-				f.ID, f.Problem, strings.Join(f.Evidence, "; ")))
+			r.failCheckup("alarm", symptom{cause: f.ID, identity: Identity{Facts: f.ID},
+				detail: fmt.Sprintf("All other claims hold, but chaos check finds %s: %s %s",
+					f.ID, f.Problem, strings.Join(f.Evidence, "; "))})
 		}
 	}
 }
@@ -174,17 +177,19 @@ func (r *Result) expectCritical(report *checkup.Report, f Failure) {
 	r.checkups = Checkups{Broken: 1}
 	if hasCritical := report.Worst(checkup.Critical); !hasCritical {
 		r.checkups.Missed = 1
-		r.failCheckup("missed", r.Cause(f), fmt.Sprintf("chaos check finds nothing critical, but %s fails: %s",
-			f.Claim, f.Detail))
+		missed := r.symptoms[f].identity
+		missed.Facts = joinFacts(append(strings.Fields(missed.Facts), f.Code)...)
+		r.failCheckup("missed", symptom{cause: r.Cause(f), identity: missed,
+			detail: fmt.Sprintf("chaos check finds nothing critical, but %s fails: %s", f.Claim, f.Detail)})
 	}
 }
 
 // failCheckup adds a failure of checkupClaimID. Unlike [Result.fail], it does not look for a matching known bug.
-func (r *Result) failCheckup(code, cause, detail string) {
+func (r *Result) failCheckup(code string, s symptom) {
 	if r.symptoms == nil {
 		r.symptoms = map[Failure]symptom{}
 	}
-	f := Failure{Claim: checkupClaimID, Code: code, Detail: detail}
+	f := Failure{Claim: checkupClaimID, Code: code, Detail: s.detail}
 	r.Failed = append(r.Failed, f)
-	r.symptoms[f] = symptom{detail: detail, cause: cause}
+	r.symptoms[f] = s
 }

@@ -32,8 +32,8 @@
 //
 //   - A step is a fault or an operator action with a start time. Its verb is its name in the fault catalogue.
 //   - A [Start] describes a cluster up to the beginning of the fault phase. A [Run] adds steps and seeds.
-//   - A claim is a property that is checked after a run. A [Failure] is a claim that did not hold, and its cause is
-//     its description without the details that vary between runs.
+//   - A claim is a property that is checked after a run. A [Failure] is a claim that did not hold, and
+//     failures with the same claim, code and [Identity] have one cause.
 //   - A [Finding] is a failing run in the form that is saved and replayed.
 //   - A variation of a run has the same steps but other seeds.
 //   - A script is a run with a fixed list of requests in place of random workloads.

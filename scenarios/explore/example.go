@@ -5,8 +5,8 @@ import (
 	"strings"
 )
 
-// Exploration makes many random runs, and the same failure recurs in many of them. A failure's cause is its description
-// without the details that vary between runs. The first run with each cause is saved as a finding. This file decides
+// Exploration makes many random runs, and the same failure recurs in many of them. Failures with the same name and
+// identity have one cause. The first run with each cause is saved as a finding. This file decides
 // which later runs with that cause are saved too, as examples.
 
 // maxExamples is the maximum number of runs saved for one cause.
@@ -43,7 +43,7 @@ func (e *explorer) reportFindings(r Result, first []Failure) error {
 		found.example = !slices.Contains(first, f)
 		// A known bug, or a failure that is no regression, is set aside and needs no examples. A first failure is added
 		// too, so that later examples must differ from it.
-		cause := f.Name() + " " + found.Cause
+		cause := causeKey{name: f.Name(), identity: *found.Identity}
 		saved := e.examples[cause]
 		worthSaving := !found.SetAside() && saved.add(r, f)
 		if worthSaving {

@@ -7,7 +7,7 @@ import (
 
 func TestOtherOptionsGiveAnotherExample(t *testing.T) {
 	dir := t.TempDir()
-	e := &explorer{examples: map[string]examples{}}
+	e := &explorer{examples: map[causeKey]examples{}}
 	save := func(f Finding) error {
 		file, err := f.Save(dir)
 		e.summary.Saved(f, file)

@@ -33,7 +33,8 @@ func (r *Result) failExits(checker check.Exits, h *history.History) {
 		}
 		reason = reason[len(part):]
 		r.fail(engine.ExitsClaim, cause.Code,
-			symptom{detail: strings.TrimSpace(part), cause: strings.TrimSuffix(cause.Sentence, ".")})
+			symptom{detail: strings.TrimSpace(part), cause: strings.TrimSuffix(cause.Sentence, "."),
+				identity: Identity{Facts: cause.Ending, Object: cause.Frame, Quote: cause.Said}})
 	}
 }
 

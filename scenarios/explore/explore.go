@@ -139,8 +139,8 @@ type explorer struct {
 	stale   int
 	summary Summary
 
-	statsByCause map[Cause]*causeStats // of the comparisons with the baseline
-	examples     map[string]examples   // by name and cause
+	statsByCause map[causeKey]*causeStats // of the comparisons with the baseline
+	examples     map[causeKey]examples    // by name and identity
 }
 
 // Explore runs random plans of faults until a limit is reached or ctx ends. Each run is exact: see
@@ -162,7 +162,7 @@ func Explore(ctx context.Context, s Setup, opts Options) (Summary, error) {
 	e := &explorer{Setup: s, opts: opts, began: time.Now(), next: opts.Seed + c.Seeds + uint64(opts.Shard-1),
 		swarm: swarm{Setup: s, opts: opts, unusedThemes: shuffled(rand.New(rand.NewPCG(opts.Seed, uint64(opts.Shard))),
 			intersectNames(c.Themes, s.features(opts)))}, corpus: c,
-		statsByCause: map[Cause]*causeStats{}, examples: map[string]examples{},
+		statsByCause: map[causeKey]*causeStats{}, examples: map[causeKey]examples{},
 		summary: Summary{Target: s.Target, Digest: s.job.Build.Digest, Seed: opts.Seed, Shard: opts.Shard,
 			Shards: opts.Shards, Failed: map[string]int{}, NotJudged: map[string]int{}, Version: s.job.Build.Version,
 			Notes:    slices.Concat(s.notes, notes),

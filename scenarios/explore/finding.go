@@ -39,6 +39,8 @@ type Finding struct {
 	Hash   string `json:"hash"`   // of the whole run
 	Failure
 	Cause string `json:"cause,omitempty"` // see [Result.Cause]; older findings have none
+	// Identity is what another run must share to fail in the same way. It is nil if an older finding does not tell.
+	Identity *Identity `json:"identity,omitempty"`
 	// Server is the build with the version that it states, if Build is a folder.
 	Server  string `json:"server,omitempty"`
 	Promise string `json:"promise,omitempty"` // that is broken, and who makes it
@@ -97,6 +99,7 @@ func (s Setup) Finding(r Result, f Failure) Finding {
 	found := Finding{Format: FindingFormat, Target: s.Target, Digest: s.job.Build.Digest, Hash: r.Hash, Failure: f,
 		Cause: seen.cause, Promise: seen.promise, Errors: seen.errors, Known: r.Known(f), Fix: seen.fix, App: s.appDigest,
 		Run: r.Run, Baseline: r.compared[f].verdict, Repeats: r.compared[f].String(), Loss: seen.loss}
+	found.Identity = new(seen.identity)
 	found.FailoverAfter = s.failoverAfter()
 	if r.Run.script != nil && r.history != nil {
 		found.script = new(r.Run.script.WithAnswers(r.history, seen.ops))
@@ -211,7 +214,9 @@ func ReadFinding(file string) (Finding, error) {
 func (s stored) decode() (f Finding, err error) {
 	f = s.Finding
 	f.Format = FindingFormat
-	f.Cause = currentCause(f)
+	if f.Identity == nil {
+		f.Identity = identityFromSentences(f)
+	}
 	f.withoutApp = f.Experiment != "" && f.App == ""
 	if err := f.checkNodes(); err != nil {
 		return f, err
@@ -285,7 +290,7 @@ func (o Output) logSegment(s simulation.Segment) {
 }
 
 // Replay repeats the run of a finding. It returns ErrPasses if no failure of the run has the
-// finding's name; [Result.Same] also compares the cause.
+// finding's name; [Result.Same] also compares the identity.
 func Replay(ctx context.Context, s Setup, f Finding, out Output) (Result, error) {
 	began, obs := time.Now(), observer{}
 	if out.Dir != "" {

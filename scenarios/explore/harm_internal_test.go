@@ -37,17 +37,17 @@ func TestABaselineThatFailsTooExcusesNoHarmToData(t *testing.T) {
 }
 
 func TestNoKnownBugExcusesALossOnMembershipd(t *testing.T) {
-	for _, c := range []struct{ code, detail, onServer string }{
-		{"copy-differs", "Stream M [R1, file, discard_new, mirror] has another message there.", "mirror-shifted"},
-		{"copy-differs", "Stream M [R3, file, discard_new, mirror] has another message there.", ""},
-		{"condition-ignored", "Stream S [R3, file] expected 0, and its wildcard filter was at 1.", "expected-wildcard"},
-		{"condition-ignored", "Stream S [R3, file] expected 0, and its subject was at 1.", ""},
+	for _, c := range []struct{ code, stream, fact, onServer string }{
+		{"copy-differs", "M [R1, file, discard_new, mirror]", "other-message", "mirror-shifted"},
+		{"copy-differs", "M [R3, file, discard_new, mirror]", "other-message", ""},
+		{"condition-ignored", "S [R3, file]", "newer-on-wildcard", "expected-wildcard"},
+		{"condition-ignored", "S [R3, file]", "newer-on-subject", ""},
 	} {
 		for build, known := range map[string]string{"membershipd": "", "nats-server@v2.15.3": c.onServer} {
 			r := Result{build: build}
-			r.fail("model-allows", c.code, symptom{detail: c.detail})
+			r.fail("model-allows", c.code, symptom{detail: "Stream " + c.stream, identity: Identity{Facts: c.fact}})
 			if f := (Setup{}).Finding(r, r.Failed[0]); f.Known != known || f.Loss != (build == "membershipd") {
-				t.Errorf("%s On %s it is known as %q, and a loss: %t", c.detail, build, f.Known, f.Loss)
+				t.Errorf("%+v: on %s it is known as %q, and a loss: %t", c, build, f.Known, f.Loss)
 			}
 		}
 	}

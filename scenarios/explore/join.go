@@ -9,9 +9,9 @@ import (
 	"strings"
 )
 
-// Exploration groups failures with the same description into a Cause, and saves one failing run of each in a finding
-// file. Different causes can be one bug, which shows once their findings have been shrunk to the same script (a fixed
-// list of requests and faults). This file merges such causes after shrinking.
+// Exploration groups failures with the same name and identity into a Cause, and saves one failing run of each in a
+// finding file. Different causes can be one bug, which shows once their findings have been shrunk to the same script (a
+// fixed list of requests and faults). This file merges such causes after shrinking.
 
 // SmallFile returns the path of the shrunk version of the given finding file.
 func SmallFile(finding string) string {

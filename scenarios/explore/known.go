@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 
 	"github.com/dustin/go-humanize/english"
 
@@ -21,7 +22,7 @@ import (
 // which is an earlier build, and data loss on membershipd, unless it is listed as accepted.
 //
 // A Failure names a failed check, and its symptom holds the details from one run. A signature is the pattern by which
-// package bugs recognises a bug from a failure's name, text, steps and logs.
+// package bugs recognises a bug from a failure's name, facts, steps and logs.
 
 // Known returns the name of the known bug that explains failure f, or "". A known bug that has damaged a stream
 // also explains that stream's stalls and wrong counts in the same run, but not a loss. Known returns "" for a
@@ -59,8 +60,9 @@ func DescribeBug(name string) string {
 //   - loss: membershipd lost or altered data, and f is not on that list.
 func (r Result) matchKnownBug(f Failure, s symptom) symptom {
 	logsByNode := r.logs.text
-	marks := Finding{Target: Target{Nodes: len(logsByNode)}, Failure: f, Errors: s.errors, Run: r.Run}.Marks()
-	marks.Stream = s.stream
+	marks := Finding{Target: Target{Nodes: len(logsByNode)}, Failure: f, Identity: &s.identity, Errors: s.errors,
+		Run: r.Run}.Marks()
+	marks.Stream, marks.Count = s.stream, s.count
 	marks.Logs = slices.Collect(maps.Values(logsByNode))
 	if r.build == string(engine.DefaultKind) { // membershipd
 		s.accepted = bugs.Accepted(marks, r.streamOptions[s.stream])
@@ -99,7 +101,8 @@ func buildOf(b reports.Build) string {
 // Marks returns the properties of the finding that the signatures of known bugs are matched against.
 func (f Finding) Marks() bugs.Failure {
 	size := fmt.Sprintf("%d nodes", f.nodeCount()) // signatures match "1 nodes"
-	return bugs.Failure{Name: f.Name(), Text: f.Detail, Steps: f.Lines(), Features: f.circumstances(size),
+	return bugs.Failure{Name: f.Name(), Facts: strings.Fields(cmp.Or(f.Identity, &Identity{}).Facts), Text: f.Detail,
+		Steps: f.Lines(), Features: f.circumstances(size),
 		Errors: append(slices.Clip(f.Errors), f.Detail)} // older findings have their errors in the detail
 }
 

@@ -18,7 +18,8 @@ const behind = "BUS/LIMITED: the replica on n2 lacks old messages that n1 still 
 // limitChanged is a run with the symptom of the known bug limit-change.
 func limitChanged(t *testing.T, version, workload string) Result {
 	t.Helper()
-	e := history.ConvergedEvent("after the faults", history.Convergence{Seconds: 60, Why: behind})
+	e := history.ConvergedEvent("after the faults", history.Convergence{Seconds: 60, Why: behind,
+		Unmet: "lacks-old", Stream: "BUS/LIMITED"})
 	e.At = int64(time.Minute)
 	ev := converges
 	ev.Build = reports.Build{Kind: "nats-server", Version: version}
@@ -77,9 +78,10 @@ func TestAKnownBugHidesNoOther(t *testing.T) {
 
 func TestViolationsOfTheModelLoseTheirParticulars(t *testing.T) {
 	var r Result
+	acked := &check.About{Facts: []string{"acked"}}
 	r.fail("model-allows", "lost", violations(check.Result{Witnesses: []check.Witness{
-		{Text: "Stream S1 [R3, file, max_msgs] lost sequence 17 on s1.a.b, which it had acknowledged."},
-		{Text: "Stream S12 [R1, memory] lost sequence 2, 3 and 5 on s12.x, which it had acknowledged."},
+		{Text: "Stream S1 [R3, file, max_msgs] lost sequence 17 on s1.a.b, which it had acknowledged.", About: acked},
+		{Text: "Stream S12 [R1, memory] lost sequence 2, 3 and 5 on s12.x, which it had acknowledged.", About: acked},
 		{Text: "Stream S1 [R3, file] lost its consumer C2 [pull] after 1.5s."},
 	}})...)
 	var got []string
@@ -104,7 +106,7 @@ func TestAFailedProbeCountsOnlyWhileItFails(t *testing.T) {
 
 func TestANodeThatIsNotReadySaysWhy(t *testing.T) {
 	const log = "[3] 2030/01/01 00:00:59.000000 [WRN] Healthcheck failed: no S1"
-	r := stalled(t, "2 of 3 nodes are ready", log, "n2", "n3")
+	r := stalled(t, notReady, log, "n2", "n3")
 	if got := r.Failed[0].Detail; !strings.HasSuffix(got, "are ready, and n1 says: Healthcheck failed: no S1.") {
 		t.Errorf("the detail is %q", got)
 	}
@@ -114,8 +116,9 @@ func TestAKnownBugExplainsOnlyTheStreamThatItDamaged(t *testing.T) {
 	const mirror = "R3, file, mirror"
 	r := Result{build: "nats-server@v2.15.3",
 		streamOptions: map[string]string{"C1": mirror, "S1": "R3, file"}}
-	r.fail("model-allows", "wrong-state", symptom{detail: "Stream C1 [" + mirror + "] counts 2 messages.", cause: "a"},
-		symptom{detail: "Consumer C1 [ack_none] of stream S1 [R3, file] counts 2 messages.", cause: "b"})
+	r.fail("model-allows", "wrong-state",
+		symptom{detail: "Stream C1 [" + mirror + "] counts 2 messages.", identity: Identity{Facts: "a"}},
+		symptom{detail: "Consumer C1 [ack_none] of stream S1 [R3, file] counts 2 messages.", identity: Identity{Facts: "b"}})
 	r.fail("assertions-hold", check.CodeAssertion, symptom{detail: `{"err":"last sequence mismatch","stream":"C1"}`})
 	var got []string
 	for _, f := range r.Failed {

@@ -2,14 +2,10 @@ package explore
 
 import (
 	"bytes"
-	"io/fs"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/unibus/unibus/faults"
-	"github.com/unibus/unibus/reports"
-	"github.com/unibus/unibus/reports/check"
 	"github.com/unibus/unibus/scenarios/engine"
 	"github.com/unibus/unibus/scenarios/experiment"
 	"github.com/unibus/unibus/scenarios/internal/base/verb"
@@ -88,51 +84,6 @@ const oneDown = "one-down"
 
 // isPrepared reports whether a fault of a plan follows from the start, and was not drawn.
 func isPrepared(step engine.StepSpec) bool { return step.Label == Lagging || step.Label == oneDown }
-
-// ShownBy returns the claims of a run of [Finding.Plan] that fail as the finding does. A script, and any
-// violation of the model, must have the same cause. Otherwise the same code is enough, or any claim about
-// recovery if the explored cluster did not recover either.
-func (f Finding) ShownBy(p reports.Proof) (claims []string) {
-	stalls := []string{check.CodeNotConverged, check.CodeOutOfBounds}
-	for _, c := range p.Claims {
-		if c.Claim.Expect != check.Pass || c.Result.Verdict != check.Fail {
-			continue
-		}
-		same := c.Result.Code == f.Code
-		alike := func(s symptom) bool { return f.Cause == "" || sameCause(f.Cause, s.cause) }
-		switch {
-		case c.Claim.Spec.Checker == check.JetStream{}.Name():
-			same = same && slices.ContainsFunc(violations(c.Result), alike)
-		case f.script == nil:
-			same = same || slices.Contains(stalls, f.Code) && slices.Contains(stalls, c.Result.Code)
-		case c.Claim.ID != engine.ExitsClaim:
-			same = same && slices.ContainsFunc(symptoms(c.Result, nodeLogs{}), alike)
-		}
-		if same {
-			claims = append(claims, c.Claim.ID)
-		}
-	}
-	return claims
-}
-
-// LoggedIn reports whether a node of a bundle has logged one of the errors in the finding's cause. It is true for
-// any finding that needs none. Nodes that are not ready look alike from outside, so [Finding.ShownBy] cannot tell.
-func (f Finding) LoggedIn(bundle fs.FS) bool {
-	what, errs, _ := strings.Cut(drawnName.ReplaceAllString(f.Cause, "${1}N"), lastErrors)
-	if errs == "" || !strings.HasSuffix(what, notReady) {
-		return true
-	}
-	files, _ := fs.Glob(bundle, "logs/*/daemon.log") // the pattern is valid
-	for _, file := range files {
-		log, _ := fs.ReadFile(bundle, file) // or it shows nothing
-		for _, m := range complaint.FindAllStringSubmatch(string(log), -1) {
-			if sameCause(f.Cause, what+lastErrors+logLine{text: m[5]}.withoutRunDetails()) {
-				return true
-			}
-		}
-	}
-	return false
-}
 
 // perNode reports whether a step on several nodes is the same as one step on each.
 func perNode(step engine.StepSpec) bool {

@@ -232,7 +232,7 @@ func (p *player) cutShort(ctx context.Context, w *simulation.World, in *injector
 	res.failExits(check.Exits{Membershipd: p.job.Build.Kind.Server().Promises(cluster.DocumentsExits)}, h)
 	busy := symptom{detail: f.Detail, cause: "a node is in a busy loop"}.with(res.logs.lastErrors(0, nil))
 	if isAppClaim(f.Claim) {
-		busy.cause = "the application is in a busy loop"
+		busy.cause, busy.identity = "the application is in a busy loop", Identity{}
 	}
 	res.fail(f.Claim, f.Code, busy)
 	return res, nil

@@ -80,6 +80,7 @@ func (r *Result) checkRaft(m *raft.Monitor) {
 	r.Claims = append(r.Claims, raftClaimID)
 	r.notExamined = append(r.notExamined, m.NotExamined()...)
 	for _, v := range m.Violations() {
-		r.fail(raftClaimID, v.Code, symptom{detail: v.Text, cause: withoutRunDetails(v.Rule)})
+		r.fail(raftClaimID, v.Code, symptom{detail: v.Text, cause: withoutRunDetails(v.Rule),
+			identity: Identity{Facts: v.Group}})
 	}
 }

@@ -10,7 +10,8 @@ import (
 func TestRenewSaysWhatItDid(t *testing.T) {
 	lost := Failure{Claim: "stream-intact", Code: "acked-missing"}
 	fails := func(hash, cause string) Result {
-		return Result{Hash: hash, Failed: []Failure{lost}, symptoms: map[Failure]symptom{lost: {cause: cause}}}
+		return Result{Hash: hash, Failed: []Failure{lost},
+			symptoms: map[Failure]symptom{lost: {cause: cause, identity: Identity{Facts: cause}}}}
 	}
 	var s Setup
 	s.job.Build.Digest = "today"
@@ -35,7 +36,8 @@ func TestRenewSaysWhatItDid(t *testing.T) {
 			}
 		}
 		var log strings.Builder
-		f, err := s.renew(Finding{Digest: c.digest, Hash: "old", Failure: lost, Cause: "gone"}, c.runs[0], others, &log)
+		old := Finding{Digest: c.digest, Hash: "old", Failure: lost, Cause: "gone", Identity: &Identity{Facts: "gone"}}
+		f, err := s.renew(old, c.runs[0], others, &log)
 		said := log.String()
 		if err != nil {
 			said += err.Error()

@@ -56,7 +56,7 @@ type Failure struct {
 	Detail string `json:"detail"`
 }
 
-// Name is the same for failures of the same claim with the same code. [Result.Cause] tells them apart.
+// Name is the same for failures of the same claim with the same code. Their [Identity] tells them apart.
 func (f Failure) Name() string { return f.Claim + "-" + f.Code }
 
 // Like returns the failure with the same name as f, or nil.
@@ -73,27 +73,27 @@ func (r Result) find(like Failure, fits func(Failure) bool) *Failure {
 	return nil
 }
 
-// Cause says what went wrong in one of the run's failures: the object, the kind of difference,
-// and for a stall the nodes' last errors. It has no numbers, times, nodes or generated names, so that
-// runs which show the same bug mostly have the same cause.
+// Cause describes for people what went wrong in one of the run's failures: the object, the kind of difference, and for
+// a stall the nodes' last errors. It has no numbers, times, nodes or generated names. Failures are compared by their
+// [Identity], never by this text.
 func (r Result) Cause(f Failure) string { return r.symptoms[f].cause }
 
-// Same returns the failure with the name and the cause of a finding, or nil. A finding without a cause
-// has any.
+// Same returns the failure with the name and the identity of a finding, or nil. A finding without an identity
+// matches any failure with its name.
 func (r Result) Same(f Finding) *Failure {
 	if r.Run.script != nil {
 		return r.findSimilar(f)
 	}
-	return r.find(f.Failure, func(o Failure) bool { return f.Cause == "" || f.Cause == r.Cause(o) })
+	return r.find(f.Failure, func(o Failure) bool { return f.Identity == nil || *f.Identity == r.symptoms[o].identity })
 }
 
-// findSimilar is [Result.Same] for a run with other faults or of another build: see [sameCause].
+// findSimilar is [Result.Same] for a run with other faults or of another build: see [Identity.resembles].
 func (r Result) findSimilar(f Finding) *Failure {
 	return r.find(f.Failure, func(o Failure) bool { return r.resembles(o, f) })
 }
 
 func (r Result) resembles(own Failure, f Finding) bool {
-	return f.Cause == "" || sameCause(f.Cause, r.Cause(own))
+	return f.Identity == nil || f.Identity.resembles(r.symptoms[own].identity)
 }
 
 // fail adds a failure for each cause that is new to the run. A known bug hides no other failure
@@ -116,7 +116,7 @@ func (r *Result) fail(claim, code string, all ...symptom) {
 				return false
 			}
 			follows := s.stream != "" && o.Claim == claim && r.symptoms[o].stream == s.stream && r.Known(o) == ""
-			return o == f || follows || o.Name() == f.Name() && r.Cause(o) == s.cause && r.Known(o) == s.known
+			return o == f || follows || o.Name() == f.Name() && r.symptoms[o].identity == s.identity && r.Known(o) == s.known
 		}) {
 			r.Failed, r.symptoms[f] = append(r.Failed, f), s
 		}
@@ -193,7 +193,8 @@ func (r *Result) judgeRecord(ev reports.Evidence, h *history.History, logs nodeL
 		}
 	}
 	if len(ev.Errors) > 0 && !exited { // a step that finds a server dead has an error too
-		r.fail(HarnessClaim, "error", symptom{detail: ev.Errors[0], cause: withoutRunDetails(ev.Errors[0])})
+		cause := withoutRunDetails(ev.Errors[0])
+		r.fail(HarnessClaim, "error", symptom{detail: ev.Errors[0], cause: cause, identity: Identity{Quote: cause}})
 	}
 	for _, e := range h.Events {
 		if verb, ok := e.Data[plan.KeySkippedStep].(string); ok {
@@ -219,15 +220,19 @@ func evidence(harness *simulation.Machine) (ev reports.Evidence, h *history.Hist
 	if ev, err = simulated.Evidence(harness); err != nil {
 		return ev, nil, err
 	}
-	b, err := harness.Root.Read(path.Join(simulated.OutDir, ev.Scenario, bundle.HistoryFile))
+	h, err = readHistory(harness.Root.Read(path.Join(simulated.OutDir, ev.Scenario, bundle.HistoryFile)))
+	return ev, h, err
+}
+
+// readHistory decodes a history file, given the result of reading it.
+func readHistory(compressed []byte, err error) (*history.History, error) {
 	if err != nil {
-		return ev, nil, fmt.Errorf("read the history: %w", err)
+		return nil, fmt.Errorf("read the history: %w", err)
 	}
-	rd, err := zstd.NewReader(bytes.NewReader(b), zstd.WithDecoderConcurrency(1))
+	rd, err := zstd.NewReader(bytes.NewReader(compressed), zstd.WithDecoderConcurrency(1))
 	if err != nil {
-		return ev, nil, fmt.Errorf("read the history: %w", err)
+		return nil, fmt.Errorf("read the history: %w", err)
 	}
 	defer rd.Close()
-	h, err = history.Read(rd)
-	return ev, h, err
+	return history.Read(rd)
 }

@@ -59,11 +59,12 @@ type Summary struct {
 
 // A Cause is one finding, with how often it was repeated.
 type Cause struct {
-	Name string `json:"name"`  // see [Failure.Name]
-	Text string `json:"cause"` // see [Result.Cause]
-	Runs int    `json:"runs"`
-	File string `json:"file,omitempty"` // in the folder of the summary; "" means [FindingFile]
-	Bug  string `json:"bug,omitempty"`  // see [Result.Known]
+	Name     string    `json:"name"`  // see [Failure.Name]
+	Text     string    `json:"cause"` // see [Result.Cause]
+	Runs     int       `json:"runs"`
+	Identity *Identity `json:"identity,omitempty"` // see [Finding.Identity]
+	File     string    `json:"file,omitempty"`     // in the folder of the summary; "" means [FindingFile]
+	Bug      string    `json:"bug,omitempty"`      // see [Result.Known]
 
 	Baseline string `json:"baseline,omitempty"` // see [Finding.Baseline]; "" in [Summary.Causes]
 	// Examples are the files of [Options.Example] and [Summary.JoinScripts], with spaces between them: callers
@@ -86,7 +87,7 @@ func (s *Summary) Count(r Result) (found []Failure) {
 	s.addNotes(r.notes())
 	counted := map[string]bool{}
 	for _, f := range r.Failed {
-		c := Cause{Name: f.Name(), Text: r.Cause(f), Runs: 1, Bug: r.Known(f),
+		c := Cause{Name: f.Name(), Text: r.Cause(f), Identity: new(r.symptoms[f].identity), Runs: 1, Bug: r.Known(f),
 			Baseline: setAsideVerdict(r.compared[f].verdict, r.symptoms[f].loss)}
 		if c.Bug == "" && c.Baseline == "" && !counted[f.Name()] {
 			counted[f.Name()] = true
@@ -184,7 +185,7 @@ func (s *Summary) addCause(c Cause) bool {
 // Saved notes the file of a finding that the summary has counted, or that of an [Options.Example].
 func (s Summary) Saved(f Finding, file string) {
 	name := filepath.Base(file)
-	c := s.cause(Cause{Name: f.Name(), Text: f.Cause, Bug: f.Known, Baseline: setAsideVerdict(f.Baseline, f.Loss)})
+	c := s.cause(f.cause())
 	switch {
 	case c == nil:
 	case f.example:
@@ -194,13 +195,10 @@ func (s Summary) Saved(f Finding, file string) {
 	}
 }
 
-// CauseOf returns an element of Causes, or nil.
-func (s Summary) CauseOf(name, text string) *Cause { return s.cause(Cause{Name: name, Text: text}) }
-
 func (s Summary) cause(like Cause) *Cause {
 	for _, list := range [][]Cause{s.Causes, s.Known, s.Aside} {
 		for i, c := range list {
-			if c.Name == like.Name && c.Text == like.Text && c.Bug == like.Bug && c.Baseline == like.Baseline {
+			if c.key() == like.key() {
 				return &list[i]
 			}
 		}
@@ -230,6 +228,26 @@ func (s Summary) String() string {
 // Write saves the summary in a folder.
 func (s Summary) Write(dir string) error { return writeJSON(filepath.Join(dir, SummaryFile), s) }
 
+// read loads the summary in a folder. Earlier releases stored no identities, so those come from the findings.
+func (s *Summary) read(dir string) error {
+	if err := readJSON(filepath.Join(dir, SummaryFile), s); err != nil {
+		return err
+	}
+	for _, list := range [][]Cause{s.Causes, s.Known, s.Aside} {
+		for i, c := range list {
+			if c.Identity != nil {
+				continue
+			}
+			f, err := ReadFinding(c.path(dir))
+			if err != nil {
+				return err
+			}
+			list[i].Identity = f.Identity
+		}
+	}
+	return nil
+}
+
 // Merge joins the folders of all shards of an exploration. Of the findings with the same cause it
 // returns the one with the fewest faults.
 func Merge(dirs []string) (Summary, []Finding, error) {
@@ -237,7 +255,7 @@ func Merge(dirs []string) (Summary, []Finding, error) {
 	if err != nil {
 		return Summary{}, nil, err
 	}
-	first, smallest := shards[0], map[string]Finding{}
+	first, smallest := shards[0], map[causeKey]Finding{}
 	whole := Summary{Target: first.Target, Digest: first.Digest, Seed: first.Seed, Shard: 1, Shards: 1,
 		Failed: map[string]int{}, NotJudged: map[string]int{}, Functions: first.Functions, Against: first.Against,
 		Version: first.Version, Unreached: slices.Clone(first.Unreached), NotTried: slices.Clone(first.NotTried)}
@@ -248,22 +266,21 @@ func Merge(dirs []string) (Summary, []Finding, error) {
 			if err != nil {
 				return Summary{}, nil, err
 			}
-			name := f.Name() + " " + f.Cause + " " + f.Known + " " + setAsideVerdict(f.Baseline, f.Loss)
-			if have, ok := smallest[name]; !ok || len(f.Steps) < len(have.Steps) {
-				smallest[name] = f
+			key := f.cause().key()
+			if have, ok := smallest[key]; !ok || len(f.Steps) < len(have.Steps) {
+				smallest[key] = f
 			}
 		}
 	}
-	var found []Finding
-	for _, name := range slices.Sorted(maps.Keys(smallest)) {
-		found = append(found, smallest[name])
-	}
+	found := slices.SortedFunc(maps.Values(smallest), func(a, b Finding) int {
+		return strings.Compare(fmt.Sprint(a.cause().key()), fmt.Sprint(b.cause().key()))
+	})
 	return whole, found, nil
 }
 
 // ReadExploration returns the totals and all findings in the folder of an exploration.
 func ReadExploration(dir string) (s Summary, found []Finding, err error) {
-	if err := readJSON(filepath.Join(dir, SummaryFile), &s); err != nil {
+	if err := s.read(dir); err != nil {
 		return s, nil, err
 	}
 	for _, file := range s.files(dir) {
@@ -312,7 +329,7 @@ func readShards(dirs []string) ([]Summary, error) {
 	shards, folder := make([]Summary, len(dirs)), map[int]string{}
 	for i, dir := range dirs {
 		s, first := &shards[i], &shards[0]
-		switch err := readJSON(filepath.Join(dir, SummaryFile), s); {
+		switch err := s.read(dir); {
 		case err != nil:
 			return nil, err
 		case s.Target != first.Target || s.Digest != first.Digest || s.Seed != first.Seed || s.Shards != first.Shards,
@@ -341,7 +358,8 @@ func (s *Summary) add(shard Summary) {
 		s.Failed[name] += n
 	}
 	for _, c := range slices.Concat(shard.Causes, shard.Known, shard.Aside) {
-		s.addCause(Cause{Name: c.Name, Text: c.Text, Runs: c.Runs, Bug: c.Bug, Baseline: c.Baseline})
+		s.addCause(Cause{Name: c.Name, Text: c.Text, Identity: c.Identity, Runs: c.Runs, Bug: c.Bug,
+			Baseline: c.Baseline})
 	}
 	s.addNotes(shard.Notes)
 	s.Inconclusive += shard.Inconclusive

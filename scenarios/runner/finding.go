@@ -29,7 +29,9 @@ func readFinding(path string) (explore.Finding, plan.Plan, error) {
 // needs one.
 func reproductionVerdict(f explore.Finding, p reports.Proof, bundle fs.FS, path string) string {
 	what := fmt.Sprintf("The finding %s, on the backend %s:", f.Name(), p.Evidence.Env.Backend)
-	switch claims := f.ShownBy(p); {
+	switch claims, err := f.ShownBy(p, bundle); {
+	case err != nil:
+		return fmt.Sprintf("%s UNDECIDED. The run cannot be compared with the finding: %v.", what, err)
 	case len(claims) > 0 && !f.LoggedIn(bundle):
 		return what + " UNDECIDED. The cluster does not recover, but no node logs the error of the finding."
 	case len(claims) > 0:

@@ -57,7 +57,7 @@ func TestVerdictOnAFinding(t *testing.T) {
 
 func TestAStallIsReproducedOnlyWithItsError(t *testing.T) {
 	f := explore.Finding{Failure: explore.Failure{Claim: "converged", Code: check.CodeNotConverged},
-		Cause: "N of N nodes are ready; last errors: stream could not be recovered"}
+		Identity: &explore.Identity{Facts: "node-not-ready", Errors: "stream could not be recovered"}}
 	for want, line := range map[string]string{
 		": REPRODUCED": "stream 'BUS > S1' could not be recovered", ": UNDECIDED": "stream 'BUS > S1' is catching up",
 	} {

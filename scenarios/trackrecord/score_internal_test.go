@@ -24,7 +24,7 @@ func TestBenchmarkIsWellFormed(t *testing.T) {
 		}
 		pulls[b.Pull] = true
 		for _, s := range b.Signatures {
-			if s.Check() != nil || len(s.Text)+len(s.Errors)+len(s.Steps)+len(s.Features) == 0 {
+			if s.Check() != nil || len(s.Facts)+len(s.Text)+len(s.Errors)+len(s.Steps)+len(s.Features) == 0 {
 				t.Errorf("bug %d has a signature that is malformed, or only a name", i)
 			}
 		}

@@ -34,9 +34,9 @@ func (s *stream) checkAdminCalls() {
 		case apiCreate, apiUpdate:
 			s.checkAcceptedConfig(c)
 		case apiPurge:
-			s.checkDenial(c, "purge", func(x *streamConfig) bool { return x.DenyPurge })
+			s.checkDenial(c, fact{"purge", "purge"}, func(x *streamConfig) bool { return x.DenyPurge })
 		case apiMsgDelete:
-			s.checkDenial(c, "deletion of a message", func(x *streamConfig) bool { return x.DenyDelete })
+			s.checkDenial(c, fact{"deletion", "deletion of a message"}, func(x *streamConfig) bool { return x.DenyDelete })
 			s.checkMessageDeletion(c)
 		}
 	}
@@ -90,7 +90,7 @@ func (s *stream) checkAcceptedConfig(c *call) {
 	if c.tookEffect != yes {
 		return
 	}
-	if !s.require(wronglyAccepted, c.config != nil, ops(c), "%v accepted invalid JSON.", s) {
+	if !s.require(wronglyAccepted.as("invalid-json"), c.config != nil, ops(c), "%v accepted invalid JSON.", s) {
 		return
 	}
 	s.require(wronglyAccepted, c.config.WhyInvalid() == "", ops(c), "%v accepted %s.", s, c.config.WhyInvalid())
@@ -98,18 +98,19 @@ func (s *stream) checkAcceptedConfig(c *call) {
 	// the stream may continue an earlier incarnation (mayHaveUnknownPast).
 	others := slices.DeleteFunc(slices.Clone(s.configs), func(v version[streamConfig]) bool { return v.setBy == c })
 	forbidden := others.always(c.window(), func(x *streamConfig) bool { return x.ForbidsUpdateTo(c.config) })
-	s.require(wronglyAccepted, s.mayHaveUnknownPast || !forbidden, ops(c),
+	s.require(wronglyAccepted.as("fixed-setting"), s.mayHaveUnknownPast || !forbidden, ops(c),
 		"%v accepted a change of a setting that is fixed.", s)
 }
 
 // checkDenial checks that the stream denies a purge or a message deletion if and only if it is
 // configured to.
-func (s *stream) checkDenial(c *call, what string, denies func(*streamConfig) bool) {
+func (s *stream) checkDenial(c *call, what fact, denies func(*streamConfig) bool) {
 	if c.tookEffect == yes {
-		s.require(wronglyAccepted, !s.configs.always(c.window(), denies), ops(c), "%v accepted a %s that it must deny.", s,
-			what)
+		s.require(wronglyAccepted.as("denied-request"), !s.configs.always(c.window(), denies), ops(c),
+			"%v accepted a %s that it must deny.", s, what)
 	} else if c.inStablePeriod && (c.errCode == errSealed || strings.HasSuffix(c.errText, "not permitted")) {
-		s.require(wrongRefusal, s.configs.ever(c.window(), denies), ops(c), "%v denied a %s that it allows.", s, what)
+		s.require(wrongRefusal.as("allowed-request"), s.configs.ever(c.window(), denies), ops(c),
+			"%v denied a %s that it allows.", s, what)
 	}
 }
 
@@ -118,7 +119,7 @@ func (s *stream) checkDenial(c *call, what string, denies func(*streamConfig) bo
 func (s *stream) checkMessageDeletion(c *call) {
 	notFound := c.errCode == errNoSequence || c.errCode == errMsgDelete && strings.Contains(c.errText, "no message found")
 	if e := s.deletionTarget(c); e != nil && c.inStablePeriod && notFound {
-		s.require(ackedMissing, !e.mustBePresent(c.window()), ops(e.publish, c),
+		s.require(ackedMissing.as("delete-missed"), !e.mustBePresent(c.window()), ops(e.publish, c),
 			"%v did not find sequence %d to delete it.", s, e.seq)
 	}
 }
@@ -175,10 +176,11 @@ func (m *model) checkListedStream(c *call, name string) {
 	// The stream must have an incarnation that overlaps c. If it has had none at all, that is a violation only if a
 	// client tried to create it.
 	if earlier := m.incarnations(c.account, name, span(0, c.answeredAt)); len(earlier) > 0 {
-		m.requireForStream(name, streamCameBack, len(m.incarnations(c.account, name, c.window())) > 0, ops(c),
+		m.requireForStream(name, streamCameBack.as("deleted"), len(m.incarnations(c.account, name, c.window())) > 0, ops(c),
 			"%v exists although it was deleted.", earlier[len(earlier)-1])
 	} else if slices.ContainsFunc(m.calls, func(o *call) bool { return o.api == apiCreate && o.stream == name }) {
-		m.requireForStream(name, streamCameBack, false, ops(c), "Stream %s exists although its creation was refused.", name)
+		m.requireForStream(name, streamCameBack.as("refused"), false, ops(c),
+			"Stream %s exists although its creation was refused.", name)
 	}
 }
 
@@ -194,19 +196,21 @@ func (s *stream) checkLiveness() {
 	}
 	if c := last[apiInfo]; c != nil {
 		info, _ := decodeResponse[streamInfo](c)
-		s.require(streamStalled, info.fromLeader() || c.errCode == errNoStream, ops(c),
-			"%v has no leader that answers after the faults: %s.", s, c.failureText())
+		s.require(streamStalled.as("no-leader"), info.fromLeader() || c.errCode == errNoStream, ops(c),
+			"%v has no leader that answers after the faults: %s.", s, quote(c.failureText()))
 		if !info.fromLeader() {
 			return
 		}
 	}
 	if c := last[apiMsgGet]; c != nil {
-		s.require(streamStalled, !c.stalled(), ops(c), "%v gives no message after the faults: %s.", s, c.failureText())
+		s.require(streamStalled.as("no-reads"), !c.stalled(), ops(c),
+			"%v gives no message after the faults: %s.", s, quote(c.failureText()))
 	}
 	c := last[apiPublish]
 	mustAck := func(x *streamConfig) bool { return x.ListensOn(c.Key) && !x.NoAck } // Key is the subject
 	if c != nil && last[apiInfo] != nil && s.configs.always(c.window(), mustAck) {
-		s.require(streamStalled, !c.stalled(), ops(c), "%v takes no message after the faults: %s.", s, c.failureText())
+		s.require(streamStalled.as("no-writes"), !c.stalled(), ops(c),
+			"%v takes no message after the faults: %s.", s, quote(c.failureText()))
 	}
 }
 

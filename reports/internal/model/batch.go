@@ -107,7 +107,7 @@ func (m *model) resolveAtomicBatch(b *batch) {
 		ack := outcome.ack
 		acksWholeBatch := b.sentCompletely() && ack.Count == uint64(len(stored)) && ack.Seq >= ack.Count
 		// If the ack is wrong, report that, and assume nothing about what was stored.
-		if !m.requireForStream(ack.Stream, batchVoid, acksWholeBatch, ops(b.commit),
+		if !m.requireForStream(ack.Stream, batchVoid.as("count-differs"), acksWholeBatch, ops(b.commit),
 			"Stream %s acknowledged %d messages of the batch %s, of which the client had sent %d.", ack.Stream, ack.Count,
 			b.id, len(stored)) {
 			outcome.tookEffect = maybe
@@ -194,7 +194,7 @@ func (s *stream) observeBatches() {
 			firstSeqs[m.batch] = firstSeq
 			s.observeWholeBatch(m.batch, firstSeq, x)
 		}
-		s.require(batchPartial, x.seq == firstSeq+m.index && x.seq > m.index, append(ops(m.commit), x.op),
+		s.require(batchPartial.as("apart"), x.seq == firstSeq+m.index && x.seq > m.index, append(ops(m.commit), x.op),
 			"%v has message %d of the batch %s at sequence %d, apart from the others.", s, m.index+1, m.id, x.seq)
 	}
 }

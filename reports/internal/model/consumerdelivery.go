@@ -200,7 +200,7 @@ func (c *consumer) checkDeliveries() {
 		unacked = c.checkMaxAckPending(d, unacked)
 		o := byConsumerSeq[d.consumerSeq]
 		if o != nil && c.mustRememberDeliveries(span(min(o.sent.From, d.sent.From), d.sent.To)) {
-			c.require(consumerRewound, o.deliveryMeta == d.deliveryMeta, []*history.Op{o.op, d.op},
+			c.require(consumerRewound.as("sequence-twice"), o.deliveryMeta == d.deliveryMeta, []*history.Op{o.op, d.op},
 				"%v used its sequence %d twice, for the stream's sequences %d and %d.", c, d.consumerSeq, o.seq, d.seq)
 		}
 		byConsumerSeq[d.consumerSeq] = d
@@ -217,28 +217,28 @@ func (c *consumer) checkSelection(d *delivery) {
 	// Any filter since the message was stored counts, because a message that was selected once is
 	// redelivered even after the filters have changed.
 	during := span(min(e.stored.From, d.sent.From), d.sent.To)
-	c.require(notSelected, c.maySelect(e, during), evidence,
+	c.require(notSelected.as("outside-filter"), c.maySelect(e, during), evidence,
 		"%v delivered sequence %d (%s), which is outside its filters or before its start.", c, d.seq, d.Subject)
 	headersOnly := d.Get("Nats-Msg-Size") != "" && d.Data == ""
 	asConfigured := c.configs.ever(d.sent, func(x *consumerConfig) bool { return x.HeadersOnly == headersOnly })
 	storedWithSizeHeader := e.Get("Nats-Msg-Size") != "" // the header then says nothing about the consumer
-	c.require(notSelected, asConfigured || storedWithSizeHeader, evidence,
+	c.require(notSelected.as("headers-only"), asConfigured || storedWithSizeHeader, evidence,
 		"%v did not keep to headers_only with sequence %d.", c, d.seq)
 }
 
 // replayDelayHint returns a sentence to append to the violation if the ack may have arrived while the replay policy
-// "original" was already delaying delivery d. Otherwise it returns "".
-func (c *consumer) replayDelayHint(d *delivery, acked *call) string {
+// "original" was already delaying delivery d. Otherwise it returns the zero fact.
+func (c *consumer) replayDelayHint(d *delivery, acked *call) fact {
 	if acked == nil || !c.always((*consumerConfig).ReplaysOriginal) || c.unstable(span(acked.Invoke, d.sent.To)) {
-		return ""
+		return fact{}
 	}
 	for _, prev := range c.deliveries {
 		replayDelay := d.timestamp - prev.timestamp // the policy repeats the messages' original spacing
 		if prev.consumerSeq+1 == d.consumerSeq && d.sent.From-replayDelay <= acked.applied.To {
-			return " It was holding the message back by then."
+			return fact{"held-back", " It was holding the message back by then."}
 		}
 	}
-	return ""
+	return fact{}
 }
 
 // checkRedelivery checks that d does not follow a confirmed ack, come before the ack wait has
@@ -296,7 +296,7 @@ func (c *consumer) checkAckWait(prev, d *delivery) {
 			due = min(due, a.earliestRedelivery())
 		}
 	}
-	c.require(deliveredTooSoon, d.sent.To >= due-clockSlack, []*history.Op{prev.op, d.op},
+	c.require(deliveredTooSoon.as("ack-wait"), d.sent.To >= due-clockSlack, []*history.Op{prev.op, d.op},
 		"%v delivered sequence %d again %d ms before its wait for the ack was over.", c, d.seq, (due-d.sent.To)/1e6)
 }
 
@@ -330,8 +330,8 @@ func (c *consumer) checkPause(d *delivery) {
 		Remaining int64 `json:"pause_remaining"`
 	}](pause)
 	if between := span(pause.applied.From, d.sent.To); ok && !c.unstable(between) && c.mustKeepState(between) {
-		c.require(deliveredTooSoon, d.sent.To >= pause.applied.From+state.Remaining-clockSlack, []*history.Op{pause.Op, d.op},
-			"%v delivered sequence %d while it was paused.", c, d.seq)
+		c.require(deliveredTooSoon.as("paused"), d.sent.To >= pause.applied.From+state.Remaining-clockSlack,
+			[]*history.Op{pause.Op, d.op}, "%v delivered sequence %d while it was paused.", c, d.seq)
 	}
 }
 
@@ -353,7 +353,7 @@ func (c *consumer) checkMaxAckPending(d *delivery, unacked []*delivery) []*deliv
 		return mayBeSettled || !c.mustRememberDeliveries(span(min(o.sent.From, d.sent.From), d.sent.To))
 	})
 	hasRoom := c.configs.ever(d.sent, func(x *consumerConfig) bool { return len(unacked) < x.MaxAckPending })
-	c.require(deliveredTooSoon, hasRoom, []*history.Op{d.op},
+	c.require(deliveredTooSoon.as("max-ack-pending"), hasRoom, []*history.Op{d.op},
 		"%v delivered sequence %d with %d messages unacknowledged, beyond its max_ack_pending.", c, d.seq, len(unacked))
 	return append(unacked, d)
 }

@@ -184,19 +184,23 @@ func (c *consumer) isRequired(e *entry, at int64) bool {
 func (c *consumer) checkAckFloor(info consumerInfo) {
 	last, _ := c.lastAuditInfo()
 	drained := info.call == last.call && info.idle()
-	hint := "" // context for the violation's text; it does not affect the verdict
+	var hint fact // context for the violation's text; it does not affect the verdict
 	for _, e := range slices.Backward(c.stream.entries) {
 		if e.seq <= info.Floor.StreamSeq && e.removed.From <= info.answeredAt {
-			hint = " A later message may have been removed."
+			hint = fact{"later-removed", " A later message may have been removed."}
 		}
 		passed := e.seq <= info.Floor.StreamSeq || drained && e.stored.To < c.auditStart
 		if !passed || !c.isRequired(e, info.answeredAt) {
 			continue
 		}
 		mayBeDone := c.mayBeDoneSince(e, info.answeredAt) <= info.answeredAt || c.mayHaveExhausted(e, info)
-		if !c.require(consumerSkipped, mayBeDone, ops(e.publish, info.call),
-			"%v is done with sequence %d, which no client has acknowledged; it was delivered %d times.%s", c, e.seq,
-			len(c.deliveriesBySeq[e.seq]), hint+c.stream.expiryHint(e, info.answeredAt)) {
+		attempts := fact{text: fmt.Sprintf("%d times", len(c.deliveriesBySeq[e.seq]))}
+		if len(c.deliveriesBySeq[e.seq]) == 0 {
+			attempts.id = "no-attempt"
+		}
+		if !c.require(consumerSkipped.as("unacked-done"), mayBeDone, ops(e.publish, info.call),
+			"%v is done with sequence %d, which no client has acknowledged; it was delivered %s.%s%s", c, e.seq,
+			attempts, hint, c.stream.expiryHint(e, info.answeredAt)) {
 			return
 		}
 	}
@@ -211,14 +215,14 @@ func (c *consumer) checkPosition(info consumerInfo) {
 			continue
 		}
 		covered := info.Delivered.ConsumerSeq >= d.consumerSeq && info.Delivered.StreamSeq >= d.seq
-		c.require(consumerRewound, covered, []*history.Op{d.op, info.Op},
+		c.require(consumerRewound.as("delivered-back"), covered, []*history.Op{d.op, info.Op},
 			"%v says that it has delivered up to sequence %d, after it had delivered %d.", c, info.Delivered.StreamSeq, d.seq)
 		acked := c.confirmedAck(d.seq, lagged)
 		idleInAudit := info.Invoke >= c.auditStart && info.AckPending == 0
 		// A message that has reached max_deliver is never acked, yet no longer counts as pending, so with that
 		// setting an idle consumer proves nothing about its ack floor.
 		if acked != nil && idleInAudit && !c.ever((*consumerConfig).HasMaxDeliver) {
-			c.require(consumerRewound, info.Floor.StreamSeq >= d.seq, ops(acked, info.call),
+			c.require(consumerRewound.as("floor-back"), info.Floor.StreamSeq >= d.seq, ops(acked, info.call),
 				"%v awaits no ack, but its ack floor %d is below the acknowledged sequence %d.", c, info.Floor.StreamSeq, d.seq)
 		}
 		return
@@ -248,9 +252,9 @@ func (c *consumer) checkNumPending(info consumerInfo) {
 	if info.Config.ReplaysOriginal() {
 		least-- // the info does not count a message that is being delayed
 	}
-	c.require(consumerMiscounted, info.Pending >= least, ops(info.call),
+	c.require(consumerMiscounted.as("pending-low"), info.Pending >= least, ops(info.call),
 		"%v has a num_pending of %d, but at least %d messages wait for it.", c, info.Pending, least)
-	c.require(consumerMiscounted, info.Pending <= most, ops(info.call),
+	c.require(consumerMiscounted.as("pending-high"), info.Pending <= most, ops(info.call),
 		"%v has a num_pending of %d, but at most %d messages wait for it.", c, info.Pending, most)
 }
 
@@ -287,7 +291,7 @@ func (c *consumer) checkNoneSkipped(info consumerInfo, lost int) {
 		}
 	}
 	if len(missing) > lost {
-		c.require(consumerSkipped, false, ops(missing[0].publish, info.call),
+		c.require(consumerSkipped.as("never-delivered"), false, ops(missing[0].publish, info.call),
 			"%v never delivered %d messages from sequence %d on, and only %d deliveries were lost on their way.", c,
 			len(missing), missing[0].seq, lost)
 	}
@@ -301,11 +305,11 @@ func (c *consumer) checkAckCounts(info consumerInfo, lost int) {
 			unacked[d.seq] = true
 		}
 	}
-	c.require(consumerMiscounted, info.AckPending <= len(unacked)+lost, ops(info.call),
+	c.require(consumerMiscounted.as("ack-pending-high"), info.AckPending <= len(unacked)+lost, ops(info.call),
 		"%v has a num_ack_pending of %d, but at most %d messages lack their ack.", c, info.AckPending, len(unacked)+lost)
 	// A message that has reached max_deliver may still count as redelivered, but no longer awaits an ack.
 	plausible := info.Redelivered <= info.AckPending || c.ever((*consumerConfig).HasMaxDeliver)
-	c.require(consumerMiscounted, plausible, ops(info.call),
+	c.require(consumerMiscounted.as("redelivered-high"), plausible, ops(info.call),
 		"%v has a num_redelivered of %d, but awaits only %d acks.", c, info.Redelivered, info.AckPending)
 }
 
@@ -321,8 +325,9 @@ func (c *consumer) checkProgress() {
 	reportedMissing := lastCall.errCode == errNoConsumer || lastCall.errCode == errNoStream // other rules cover that
 	if proof := c.proofOfExistence(span(lastCall.Invoke, lastCall.Complete)); proof != nil && !reportedMissing {
 		// The last request may fail, provided that one succeeded shortly before.
-		c.require(consumerStalled, answered && last.answeredAt > lastCall.Invoke-semantics.AuditStall, ops(proof, lastCall),
-			"%v does not describe itself after the faults: %s.", c, cmp.Or(lastCall.errText, lastCall.Err))
+		c.require(consumerStalled.as("no-info"), answered && last.answeredAt > lastCall.Invoke-semantics.AuditStall,
+			ops(proof, lastCall),
+			"%v does not describe itself after the faults: %s.", c, quote(cmp.Or(lastCall.errText, lastCall.Err)))
 	}
 	if answered && !last.Config.ReplaysOriginal() {
 		c.checkStillDelivering(last)
@@ -348,12 +353,12 @@ func (c *consumer) checkStillDelivering(last consumerInfo) {
 			fmt.Sprintf("Whether %s redelivers: its ack wait is longer than the audit.", c.name))
 		return
 	}
-	c.require(consumerStalled, last.Pending == 0 || !silent, ops(last.call),
+	c.require(consumerStalled.as("no-delivery"), last.Pending == 0 || !silent, ops(last.call),
 		"%v delivers nothing more, although it has %d messages pending.", c, last.Pending)
 	// The stream may no longer have the unacknowledged messages if its past is unknown: after a restore, a deletion that
 	// may have failed, or a fault that may have destroyed its data.
 	overdue := silent && awaitsAcks && last.Pending == 0 && !c.stream.mayHaveUnknownPast
-	c.require(consumerStalled, !overdue, ops(last.call),
+	c.require(consumerStalled.as("no-redelivery"), !overdue, ops(last.call),
 		"%v awaits %d acks, but does not deliver their messages again.", c, last.AckPending)
 }
 

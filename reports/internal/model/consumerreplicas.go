@@ -52,8 +52,8 @@ func (c *consumer) compareReplicas(replicas []history.Replica) {
 	var parsed []consumerReplica
 	for _, r := range replicas {
 		// require reports a violation of the rule if the condition is false, and returns the condition.
-		if !c.require(consumerDiverged, r.Replicas == len(replicas), nil, "%v is on %d nodes, but %s counts %d replicas.", c,
-			len(replicas), r.Node, r.Replicas) {
+		if !c.require(consumerDiverged.as("replica-count"), r.Replicas == len(replicas), nil,
+			"%v is on %d nodes, but %s counts %d replicas.", c, len(replicas), r.Node, r.Replicas) {
 			return
 		}
 		state, ok := parseConsumerState(r.Digest)
@@ -76,17 +76,18 @@ func (c *consumer) checkAgreement(a, b consumerReplica) bool {
 		return c.lastRequiredSeq(x.stream, b.At) == c.lastRequiredSeq(y.stream, b.At)
 	}
 	for _, part := range []struct {
-		name       string
+		name       fact
 		same       bool
 		leaderOnly bool // after an abandoned delivery, only the leader corrects this part
 	}{
-		{name: "configuration", same: a.pausedUntil == b.pausedUntil && a.description == b.description},
-		{name: "last delivery", same: sameMessage(a.delivered, b.delivered) && a.delivered.consumer == b.delivered.consumer},
-		{name: "unacknowledged messages", same: a.ackPending == b.ackPending, leaderOnly: true},
+		{name: fact{"config", "configuration"}, same: a.pausedUntil == b.pausedUntil && a.description == b.description},
+		{name: fact{"last-delivery", "last delivery"},
+			same: sameMessage(a.delivered, b.delivered) && a.delivered.consumer == b.delivered.consumer},
+		{name: fact{"ack-pending", "unacknowledged messages"}, same: a.ackPending == b.ackPending, leaderOnly: true},
 		// The floor's consumer sequence is not compared, because replicas number redeliveries
 		// differently.
-		{name: "ack floor", same: sameMessage(a.ackFloor, b.ackFloor), leaderOnly: true},
-		{name: "redelivered messages", same: a.redelivered == b.redelivered, leaderOnly: true},
+		{name: fact{"ack-floor", "ack floor"}, same: sameMessage(a.ackFloor, b.ackFloor), leaderOnly: true},
+		{name: fact{"redelivered", "redelivered messages"}, same: a.redelivered == b.redelivered, leaderOnly: true},
 	} {
 		agree := part.same || part.leaderOnly && c.mayHaveAbandoned(b.At)
 		if !c.require(consumerDiverged, agree, nil, "%v has replicas that disagree on the %s [%s: %s; %s: %s].", c,

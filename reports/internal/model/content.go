@@ -42,20 +42,22 @@ func (s *stream) compareWithPublish(e *entry, x observation) {
 	sent := e.publish.Wire.Message
 	evidence := []*history.Op{e.publish.Op, x.op}
 	if !x.noPayload && x.Data != sent.Data && len(s.publishesByPayload[x.Data]) > 0 {
-		s.require(sequenceReused, false, evidence, "%v has another message at sequence %d than the one that it acknowledged.",
-			s, e.seq)
+		s.require(sequenceReused.as("not-the-acked"), false, evidence,
+			"%v has another message at sequence %d than the one that it acknowledged.", s, e.seq)
 		return
 	}
 	same := x.noPayload || x.Data == sent.Data && x.Padding == sent.Padding
 	for name, values := range sent.Header {
 		same = same && (x.noHeaders || serverMayRewrite(name) || slices.Equal(values, x.Header[name]))
 	}
-	s.require(contentChanged, same, evidence, "%v changed the payload or the headers of sequence %d.", s, e.seq)
+	s.require(contentChanged.as("payload"), same, evidence,
+		"%v changed the payload or the headers of sequence %d.", s, e.seq)
 	publishedSubject := e.publish.Key
 	// StoredSubject applies the subject transform. It returns "" if the result is unknown, which is then accepted.
-	s.require(contentChanged, x.Subject == "" || s.configs.ever(e.publish.window(), func(c *streamConfig) bool {
-		return c.StoredSubject(publishedSubject) == x.Subject || c.StoredSubject(publishedSubject) == ""
-	}), evidence, "%v has sequence %d under the subject %s. Its configuration gives a publish to %s another one.", s,
+	s.require(contentChanged.as("subject"),
+		x.Subject == "" || s.configs.ever(e.publish.window(), func(c *streamConfig) bool {
+			return c.StoredSubject(publishedSubject) == x.Subject || c.StoredSubject(publishedSubject) == ""
+		}), evidence, "%v has sequence %d under the subject %s. Its configuration gives a publish to %s another one.", s,
 		e.seq, x.Subject, publishedSubject)
 }
 
@@ -71,10 +73,10 @@ func (s *stream) compareWithObservations(e *entry, x observation) {
 	same := sameSubject && samePayload
 	// compareWithPublish has already reported any difference, unless the publish is unknown or skips its rules.
 	comparedWithPublish := e.hasPlainPublish()
-	if s.require(sequenceReused, same || comparedWithPublish, evidence,
+	if s.require(sequenceReused.as("two-reads"), same || comparedWithPublish, evidence,
 		"%v gave two different messages for sequence %d.", s, e.seq) {
 		sameTimestamp := x.timestamp == 0 || e.timestamp == 0 || x.timestamp == e.timestamp
-		s.require(contentChanged, sameTimestamp || s.mayHaveUnknownPast, evidence,
+		s.require(contentChanged.as("timestamp"), sameTimestamp || s.mayHaveUnknownPast, evidence,
 			"%v gave two different timestamps for sequence %d.", s, e.seq)
 	}
 }
@@ -148,13 +150,14 @@ func (s *stream) checkUnexplainedMessage(e *entry, x observation, placed map[*hi
 		return
 	}
 	if len(sent) == 0 {
-		s.require(neverSent, false, []*history.Op{x.op}, "%v has a message at sequence %d that no client sent.", s, e.seq)
+		s.require(neverSent.as("unsent"), false, []*history.Op{x.op},
+			"%v has a message at sequence %d that no client sent.", s, e.seq)
 		return
 	}
 	for _, c := range sent {
 		if other := placed[c.Op]; other != nil {
-			s.require(storedTwice, false, []*history.Op{c.Op, x.op}, "%v stored one publish twice, at sequences %d and %d.",
-				s, other.seq, e.seq)
+			s.require(storedTwice.as("one-publish"), false, []*history.Op{c.Op, x.op},
+				"%v stored one publish twice, at sequences %d and %d.", s, other.seq, e.seq)
 			return
 		}
 	}
@@ -163,9 +166,11 @@ func (s *stream) checkUnexplainedMessage(e *entry, x observation, placed map[*hi
 	case c.tookEffect == no: // the publish is known to have failed
 		s.require(refusedStored, false, evidence, "%v has a message at sequence %d that it had refused.", s, e.seq)
 	case c.effectDeadline < s.alive.From: // the publish was over before this incarnation of the stream began
-		s.require(notRemoved, false, evidence, "%v has a message at sequence %d from before its creation.", s, e.seq)
+		s.require(notRemoved.as("before-creation"), false, evidence,
+			"%v has a message at sequence %d from before its creation.", s, e.seq)
 	default:
-		s.require(neverSent, false, evidence, "%v has a message at sequence %d that no client sent to it.", s, e.seq)
+		s.require(neverSent.as("sent-elsewhere"), false, evidence,
+			"%v has a message at sequence %d that no client sent to it.", s, e.seq)
 	}
 }
 
@@ -199,7 +204,8 @@ func (s *stream) checkSequenceGaps(unexplained []*entry) {
 		available--
 		sentInTime := func(c *call) bool { return c.Invoke <= e.stored.To }
 		explained := available >= 0 && slices.ContainsFunc(s.unplacedPublishes, sentInTime)
-		if !s.require(sequenceGap, explained, nil, "%v used up sequence %d, and no publish can have got it.", s, e.seq) {
+		if !s.require(sequenceGap.as("used-up"), explained, nil,
+			"%v used up sequence %d, and no publish can have got it.", s, e.seq) {
 			return
 		}
 	}

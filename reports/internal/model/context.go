@@ -13,8 +13,8 @@ import (
 // This file builds the context in the text of a violation: the options of the stream or consumer,
 // what had happened to it, and hints about the likely cause.
 //
-// The list of known bugs matches on this text, to tell a known bug from a new one. So the wording
-// is an interface, and an event should appear only where it may have played a part. Otherwise a
+// The list of known bugs matches on the terms in the brackets, to tell a known bug from a new one. So these terms
+// are an interface, and an event should appear only where it may have played a part. Otherwise a
 // known bug could hide a new bug that has the same symptom.
 //
 // A call is one recorded request or publish, and an entry is what the model knows about one stream sequence.
@@ -201,7 +201,7 @@ func (s *stream) describeEntry(e *entry, at int64) string {
 }
 
 // forgottenEvictionHint is appended to a violation about an entry in [stream.reappearableEntries].
-const forgottenEvictionHint = " A limit had removed it before a restart, and has room for it again."
+var forgottenEvictionHint = fact{"room-again", " A limit had removed it before a restart, and has room for it again."}
 
 // reappearableEntries returns the entries that a limit may have evicted before a restart, and that fit
 // within the limits again at the given time. A file store forgets such evictions unless it stops
@@ -237,10 +237,10 @@ func (s *stream) reappearableEntries(at int64) (entries []*entry) {
 func (e *entry) mayBeEvictedBy(t int64) bool { return e.evictableSince != 0 && e.evictableSince <= t }
 
 // reappearanceHint returns [forgottenEvictionHint] if that may explain why e is present at the
-// given time, and "" otherwise.
-func (s *stream) reappearanceHint(e *entry, at int64) string {
+// given time, and the zero fact otherwise.
+func (s *stream) reappearanceHint(e *entry, at int64) fact {
 	if e.mayBeEvictedBy(forever) && slices.Contains(s.reappearableEntries(at), e) {
 		return forgottenEvictionHint
 	}
-	return ""
+	return fact{}
 }

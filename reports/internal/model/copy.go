@@ -89,7 +89,7 @@ func (s *stream) noteCopyRemovals() {
 		mayBeAcked := removesOnAck && slices.ContainsFunc(downstream, selects)
 		mayExpire := expiring && (e.Get(headerTTL) != "" || !e.headersKnown())
 		if mayBeAcked || mayExpire {
-			e.noteRemoval(since(e.stored.From), "copying")
+			e.noteRemoval(since(e.stored.From), fact{"copying", "copying"})
 		}
 	}
 }
@@ -199,8 +199,8 @@ func (l *link) traceToOrigin(e *entry, seq uint64) position {
 		return position{origin: origin, seq: seq}
 	}
 	// No known message matches e, which is a violation unless e may be a message that the model does not know.
-	l.copy.require(copyDiffers, len(unseenIn) > 0 || l.ackedByHiddenIncarnation(e, seq), evidenceFor(e),
-		"%v has %q as sequence %d of %s, which has another message there.", l.copy, e.Data, seq, l.Name)
+	l.copy.require(copyDiffers.as("other-message"), len(unseenIn) > 0 || l.ackedByHiddenIncarnation(e, seq),
+		evidenceFor(e), "%v has %q as sequence %d of %s, which has another message there.", l.copy, e.Data, seq, l.Name)
 	if len(unseenIn) == 1 && len(l.origins) == 1 {
 		return position{origin: unseenIn[0], seq: seq}
 	}
@@ -216,7 +216,8 @@ func (l *link) checkSelected(e, o *entry) {
 	// incarnation, and some servers then lower it.
 	startAllows := o.seq >= l.minStartSeq || len(l.origins) > 1
 	// require reports a violation of the rule if the condition is false.
-	l.copy.require(copyDiffers, selected && startAllows && (subject == e.Subject || streamTransforms), evidenceFor(e),
+	l.copy.require(copyDiffers.as("unselected"), selected && startAllows && (subject == e.Subject || streamTransforms),
+		evidenceFor(e),
 		"%v has sequence %d of %s under %s, against its filter, start or transform.", l.copy, o.seq, l.Name, e.Subject)
 }
 
@@ -343,7 +344,7 @@ func (l *link) checkMirrorGaps(from position, final auditState) {
 		if mayBeTrimmed || !l.mustCopy(from.origin, o, final.call.answeredAt) {
 			continue
 		}
-		if !s.require(copySkipped, final.contains(o.seq), ops(o.publish, final.call),
+		if !s.require(copySkipped.as("of-origin"), final.contains(o.seq), ops(o.publish, final.call),
 			"%v skipped sequence %d of its origin. %v had it.", s, o.seq, from.origin) {
 			return
 		}
@@ -452,7 +453,7 @@ func (l *link) checkSourceStep(last, traced position, e *entry, lastIsCertain bo
 		"%v stored sequence %d of %s at %d, after sequence %d.", s, traced.seq, l.Name, e.seq, last.seq)
 	if inOrder && lastIsCertain && !s.maySkipRejected() {
 		o := l.firstRequired(last, traced.seq, s.storedBy(e))
-		s.require(copySkipped, o == nil, evidenceFor(e), "%v skipped sequence %d of a source. %v had it.", s,
+		s.require(copySkipped.as("of-source"), o == nil, evidenceFor(e), "%v skipped sequence %d of a source. %v had it.", s,
 			cmp.Or(o, e).seq, traced.origin)
 	}
 }

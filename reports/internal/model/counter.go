@@ -128,7 +128,7 @@ func (s *stream) checkSourcedCounters() {
 			return // no client has read it
 		}
 		if sum, ok := unchecked[e.Subject]; ok {
-			s.require(counterSum, sums.allow(e.Subject, parseInt(got.Val)), evidenceFor(e),
+			s.require(counterSum.as("wrong-value"), sums.allow(e.Subject, parseInt(got.Val)), evidenceFor(e),
 				"%v has the value %s at %s after the faults, and its sources add up to %d.", s, got.Val, e.Subject, sum)
 			delete(unchecked, e.Subject)
 		}
@@ -139,7 +139,7 @@ func (s *stream) checkSourcedCounters() {
 		return
 	}
 	for _, subject := range slices.Sorted(maps.Keys(unchecked)) {
-		s.require(counterSum, sums.allow(subject, 0), ops(final.call),
+		s.require(counterSum.as("no-value"), sums.allow(subject, 0), ops(final.call),
 			"%v has no value at %s after the faults, and its sources add up to %d.", s, subject, unchecked[subject])
 	}
 }

@@ -15,7 +15,7 @@ func (m *model) coverageStates() []string {
 		config := s.configs.at(forever)
 		kind := fmt.Sprintln(config.Storage, config.Retention, config.Replicas > 1)
 		for _, e := range s.entries {
-			seen[kind+"removal by "+e.removalCause] = true
+			seen[kind+"removal by "+e.removalCause.id] = true
 		}
 		var prev *call
 		for _, c := range s.calls {

@@ -44,7 +44,7 @@ type entry struct {
 
 	seq             uint64
 	stored, removed Span
-	removalCause    string        // what set removed.To, such as "a purge"
+	removalCause    fact          // what set removed.To, such as "a purge"
 	publish         *call         // nil if the publish is unknown, or the server generated the message
 	inheritedFrom   *entry        // the previous incarnation's entry, if it must have survived
 	observations    []observation // in order of during.To
@@ -119,7 +119,7 @@ func (s *stream) entriesBetween(first, last uint64) []*entry {
 
 // noteRemoval records that cause may remove the message from when.From on, and must have removed it
 // by when.To. when.To is forever if the message may stay.
-func (e *entry) noteRemoval(when Span, cause string) {
+func (e *entry) noteRemoval(when Span, cause fact) {
 	e.allowRemoval(when)
 	e.requireRemoval(when.To, cause)
 }
@@ -152,7 +152,7 @@ func (e *entry) widenRemoved(window Span) (from int64, onLeader bool) {
 }
 
 // requireRemoval records that the message must have been removed by deadline.
-func (e *entry) requireRemoval(deadline int64, cause string) {
+func (e *entry) requireRemoval(deadline int64, cause fact) {
 	if deadline < e.removed.To {
 		e.removed.To = deadline
 		e.removalCause = cause
@@ -271,7 +271,8 @@ func (s *stream) highestSeq() (last uint64) {
 			plausible = plausible || seq+1-max(v.value.FirstSeq, 1) <= maxEntries
 		}
 		// require reports a violation of the rule if its condition is false, and returns the condition.
-		if s.require(sequenceGap, plausible, []*history.Op{op}, "%v has sequence %d, far more than was published.", s, seq) {
+		if s.require(sequenceGap.as("far-ahead"), plausible, []*history.Op{op},
+			"%v has sequence %d, far more than was published.", s, seq) {
 			last = max(last, seq)
 		}
 	}
@@ -308,8 +309,8 @@ func (s *stream) applyAck(c *call) {
 	if c.api != apiPublish || c.ack.Seq == 0 || c.errCode != 0 {
 		return
 	}
-	s.require(sequenceOrder, c.ack.Seq >= s.firstSeq(), ops(c), "%v acknowledged sequence %d, and its first_seq is %d.",
-		s, c.ack.Seq, s.firstSeq())
+	s.require(sequenceOrder.as("below-first"), c.ack.Seq >= s.firstSeq(), ops(c),
+		"%v acknowledged sequence %d, and its first_seq is %d.", s, c.ack.Seq, s.firstSeq())
 	e := s.entry(c.ack.Seq)
 	if e == nil {
 		return
@@ -319,7 +320,7 @@ func (s *stream) applyAck(c *call) {
 	if c.ack.Duplicate || strings.HasPrefix(c.Wire.Get("Nats-Batch-Commit"), "eob") {
 		return // the acked sequence belongs to another message
 	}
-	if s.require(sequenceReused, e.publish == nil && e.inheritedFrom == nil, ops(e.publish, c),
+	if s.require(sequenceReused.as("two-acks"), e.publish == nil && e.inheritedFrom == nil, ops(e.publish, c),
 		"%v acknowledged two messages with sequence %d.", s, e.seq) {
 		e.publish = c
 		e.Message = c.Wire.Message
@@ -410,7 +411,8 @@ func (s *stream) orderEntries() {
 			e.stored.From = max(e.stored.From, e.publish.Invoke)
 		}
 		if latest != nil {
-			inOrder := s.require(sequenceOrder, latest.publish.Invoke <= e.stored.To, ops(latest.publish, e.publish),
+			inOrder := s.require(sequenceOrder.as("overtaken"), latest.publish.Invoke <= e.stored.To,
+				ops(latest.publish, e.publish),
 				"%v gave sequence %d to a message that was sent after it had stored sequence %d.", s, latest.seq, e.seq)
 			if !inOrder {
 				latest = nil // do not report the same publish again for the following entries

@@ -85,7 +85,7 @@ func (s *stream) noteCertainEvictions(entries []*entry, l limit) {
 			}
 			if room < 0 {
 				for _, e := range entries[evicted : k+1] {
-					e.requireRemoval(next.stored.To, l.Name)
+					e.requireRemoval(next.stored.To, fact{l.Name, l.Name})
 				}
 				evicted = k + 1
 				break

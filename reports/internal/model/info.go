@@ -157,26 +157,28 @@ func (s *stream) checkState(r *read) bool {
 	// A file store that does not stop cleanly may forget that a limit evicted a message. If that can explain the
 	// surplus, say so instead of reporting a wrong count.
 	if extra := state.Msgs - expected.msgs.Most; extra > 0 && extra <= int64(len(s.reappearableEntries(r.Invoke))) {
-		return s.require(notRemoved, false, evidence, "%v counts a message that was gone.%s", s, forgottenEvictionHint)
+		return s.require(notRemoved.as("counted"), false, evidence,
+			"%v counts a message that was gone.%s", s, forgottenEvictionHint)
 	}
-	if !s.require(sequenceReused, afterLast == nil || !afterLast.stored.Before(r.during), evidence,
+	if !s.require(sequenceReused.as("last-back"), afterLast == nil || !afterLast.stored.Before(r.during), evidence,
 		"%v went back to the last sequence %d.", s, state.Last) {
 		return false
 	}
-	if !s.require(wrongState, len(slices.Compact(slices.Clone(state.Deleted))) == len(state.Deleted), evidence,
-		"%v lists a deleted sequence twice.", s) {
+	if !s.require(wrongState.as("deleted-twice"), len(slices.Compact(slices.Clone(state.Deleted))) == len(state.Deleted),
+		evidence, "%v lists a deleted sequence twice.", s) {
 		return false
 	}
-	if !s.require(wrongState, state.Msgs == 0 || state.Msgs+state.NumDeleted == int64(state.Last-state.First+1), evidence,
+	if !s.require(wrongState.as("deleted-count"),
+		state.Msgs == 0 || state.Msgs+state.NumDeleted == int64(state.Last-state.First+1), evidence,
 		"%v counts %d messages and %d deleted ones from sequence %d to %d.", s, state.Msgs, state.NumDeleted, state.First,
 		state.Last) {
 		return false
 	}
-	if !s.require(wrongState, expected.msgs.Has(state.Msgs), evidence,
+	if !s.require(wrongState.as("message-count"), expected.msgs.Has(state.Msgs), evidence,
 		"%v counts %d messages, and holds from %d to %d.", s, state.Msgs, expected.msgs.Least, expected.msgs.Most) {
 		return false
 	}
-	if !s.require(wrongState, expected.bytes.Has(state.Bytes), evidence,
+	if !s.require(wrongState.as("byte-count"), expected.bytes.Has(state.Bytes), evidence,
 		"%v counts %d bytes, and holds from %d to %d.", s, state.Bytes, expected.bytes.Least, expected.bytes.Most) {
 		return false
 	}
@@ -200,7 +202,8 @@ func (s *stream) checkLimit(r *read, l limit, n int64) bool {
 	if allowed == forever { // no limit
 		return true
 	}
-	return s.require(overLimit, n <= allowed, ops(r.call), "%v is at %d, and its %s is %d.", s, n, l.Name, allowed)
+	return s.require(overLimit.as(l.Name), n <= allowed, ops(r.call),
+		"%v is at %d, and its %s is %d.", s, n, l.Name, allowed)
 }
 
 // checkSubjectCounts checks the per-subject message counts, and reports whether they are correct.
@@ -227,7 +230,7 @@ func (s *stream) checkSubjectCounts(r *read) bool {
 		if subject == "" || !history.Matches(q.Filter, subject) && n == 0 {
 			continue
 		}
-		if !s.require(wrongState, allowed.Has(n) && history.Matches(q.Filter, subject), ops(r.call),
+		if !s.require(wrongState.as("subject-count"), allowed.Has(n) && history.Matches(q.Filter, subject), ops(r.call),
 			"%v counts %d messages of the subject %s, and holds from %d to %d.", s, n, subject, allowed.Least, allowed.Most) {
 			return false
 		}

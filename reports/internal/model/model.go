@@ -36,11 +36,13 @@ type Rule struct {
 type Violation struct {
 	Rule *Rule
 	// Text names the object, what was expected and what happened. The object's options and past
-	// events follow its name in square brackets. Known bugs are recognized by matching this text;
-	// see context.go.
-	Text string
-	At   int64   // latest time among Ops; 0 if there are none
-	Ops  []int64 // IDs of the operations that are the evidence
+	// events follow its name in square brackets. Known bugs are recognized by what the brackets
+	// contain (see context.go), and by Facts and Quote.
+	Text  string
+	Facts []string // IDs for the way in which the rule was broken; see facts.go
+	Quote string   // the error that Text cites; "" for none
+	At    int64    // latest time among Ops; 0 if there are none
+	Ops   []int64  // IDs of the operations that are the evidence
 }
 
 // A Report is the result of checking a history.
@@ -183,36 +185,38 @@ func (s *stream) countCheck(r *Rule) {
 }
 
 // require is [model.requireForStream] for the stream.
-func (s *stream) require(r *Rule, holds bool, evidence []*history.Op, format string, args ...any) bool {
+func (s *stream) require(r ruleOrWay, holds bool, evidence []*history.Op, format string, args ...any) bool {
 	return s.requireForStream(s.name, r, holds, evidence, format, args...)
 }
 
 // require is [model.requireForStream] for the consumer's stream.
-func (c *consumer) require(r *Rule, holds bool, evidence []*history.Op, format string, args ...any) bool {
+func (c *consumer) require(r ruleOrWay, holds bool, evidence []*history.Op, format string, args ...any) bool {
 	return c.stream.require(r, holds, evidence, format, args...)
 }
 
 // require is [model.requireForStream] for core NATS.
-func (c *coreTraffic) require(r *Rule, holds bool, evidence []*history.Op, format string, args ...any) bool {
+func (c *coreTraffic) require(r ruleOrWay, holds bool, evidence []*history.Op, format string, args ...any) bool {
 	return c.requireForStream(noStream, r, holds, evidence, format, args...)
 }
 
-// requireForStream counts one check of rule r for the named stream, and reports a violation if holds is
+// requireForStream counts one check of a rule for the named stream, and reports a violation if holds is
 // false. It returns holds.
 //
 // Streams and consumers among args are formatted as they were at the time of the violation, so that
 // later configuration updates and faults do not appear in the text.
-func (m *model) requireForStream(streamName string, r *Rule, holds bool, evidence []*history.Op, format string,
-	args ...any,
+func (m *model) requireForStream(streamName string, checked ruleOrWay, holds bool, evidence []*history.Op,
+	format string, args ...any,
 ) bool {
 	if !m.inScope(streamName) {
 		return holds
 	}
+	r, wayID := checked.split()
 	m.report.Examined[r]++
 	if holds {
 		return true
 	}
 	v := Violation{Rule: r}
+	v.noteFacts(wayID, args)
 	for _, op := range evidence {
 		v.Ops = append(v.Ops, op.ID)
 		v.At = max(v.At, op.Invoke, op.Complete)

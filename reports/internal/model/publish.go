@@ -55,8 +55,8 @@ func (s *stream) checkPublishes() {
 		// A rejection cannot be checked if a deposed leader may have sent it, or if the stream may hold unknown
 		// messages.
 		case c.errCode != 0 && c.inStablePeriod && !s.mayHaveUnknownPast:
-			s.require(wrongRefusal, s.mayReject(c), ops(c), "%v refused a publish without a cause: %s (%d).", s, c.errText,
-				c.errCode)
+			s.require(wrongRefusal.as("publish"), s.mayReject(c), ops(c),
+				"%v refused a publish without a cause: %s (%d).", s, quote(c.errText), c.errCode)
 		}
 	}
 }
@@ -99,7 +99,8 @@ func (s *stream) checkAdmission(c *call) {
 		}
 		return len(codes) == 0 && config.ListensOn(subject)
 	})
-	s.require(wronglyAccepted, admits, ops(c), "%v stored a message that its configuration forbids (codes %v).", s, codes)
+	s.require(wronglyAccepted.as("forbidden-publish"), admits, ops(c),
+		"%v stored a message that its configuration forbids (codes %v).", s, codes)
 }
 
 // expectedSubject returns the filter to which the publish's Nats-Expected-Last-Subject-Sequence
@@ -120,11 +121,11 @@ func (c *call) expectedSeq(header string) (uint64, bool) {
 // stored as e.
 func (s *stream) checkExpectations(e *entry, c *call) {
 	if last, ok := c.expectedSeq(headerExpectedSeq); ok {
-		s.require(conditionIgnored, last == e.seq-1, ops(c),
+		s.require(conditionIgnored.as("last-sequence"), last == e.seq-1, ops(c),
 			"%v stored a message at sequence %d that expected the last sequence %d.", s, e.seq, last)
 	}
 	if id, prev := c.Wire.Get(headerExpectedID), s.entry(e.seq-1); id != "" && prev != nil && prev.publish != nil {
-		s.require(conditionIgnored, prev.publish.Wire.Get(headerID) == id, ops(prev.publish, c),
+		s.require(conditionIgnored.as("last-id"), prev.publish.Wire.Get(headerID) == id, ops(prev.publish, c),
 			"%v stored a message at sequence %d that expected another last message id.", s, e.seq)
 	}
 	s.checkExpectedSubjectSeq(e, c)
@@ -140,14 +141,14 @@ func (s *stream) checkExpectedSubjectSeq(e *entry, c *call) {
 	}
 	expected := s.entry(last)
 	mayHaveHad := expected != nil && last < e.seq && expected.mayMatch(filter) && expected.mayBePresent(c.window())
-	s.require(conditionIgnored, last == 0 || mayHaveHad, ops(c),
+	s.require(conditionIgnored.as("absent-sequence"), last == 0 || mayHaveHad, ops(c),
 		"%v stored a message at sequence %d that expected sequence %d, which its subject did not have.", s, e.seq, last)
 	// The expected message must also have been the newest that matches the filter.
 	for _, newer := range slices.Backward(s.entriesBetween(last+1, e.seq-1)) {
 		if newer.presentOnArrivalOf(e) && newer.matches(filter) {
-			what := "subject"
+			what := fact{"newer-on-subject", "subject"}
 			if inFlight := newer.stored.To >= c.Invoke; inFlight && filter != newer.Subject {
-				what = "wildcard filter" // the signature of the known bug expected-wildcard needs these words
+				what = fact{"newer-on-wildcard", "wildcard filter"}
 			}
 			s.require(conditionIgnored, false, ops(newer.publish, c),
 				"%v stored a message at sequence %d that expected sequence %d, and its %s was at %d.%s", s, e.seq,
@@ -178,7 +179,7 @@ func (s *stream) checkDeduplication() {
 		windowMayHavePassed := !both.Before(s.clockFaultSpan) || s.configs.ever(both, func(c *streamConfig) bool {
 			return both.To-both.From+clockSlack >= c.DuplicateWindow
 		})
-		s.require(storedTwice, mayHaveForgotten || windowMayHavePassed, ops(earlier.publish, e.publish),
+		s.require(storedTwice.as("one-id"), mayHaveForgotten || windowMayHavePassed, ops(earlier.publish, e.publish),
 			"%v stored one message id at sequences %d and %d, within its duplicate window.", s, earlier.seq, e.seq)
 	}
 }
@@ -191,7 +192,7 @@ func (s *stream) checkDuplicateAck(c *call) {
 	if e == nil || e.publish == nil {
 		return
 	}
-	if !s.require(wrongDuplicate, id != "" && e.publish.Wire.Get(headerID) == id, ops(e.publish, c),
+	if !s.require(wrongDuplicate.as("other-id"), id != "" && e.publish.Wire.Get(headerID) == id, ops(e.publish, c),
 		"%v dropped a message as a duplicate of sequence %d, which has another id.", s, e.seq) {
 		return
 	}
@@ -200,7 +201,7 @@ func (s *stream) checkDuplicateAck(c *call) {
 	creation := s.configs[0] // the only configuration, unless uncertain is set
 	mayBeInWindow := uncertain || age.To-age.From <= creation.value.DuplicateWindow+semantics.ExpiryGrace
 	// If the stream's creation is unconfirmed, its real duplicate window is unknown.
-	s.require(wrongDuplicate, mayBeInWindow || creation.setBy.tookEffect != yes, ops(e.publish, c),
+	s.require(wrongDuplicate.as("after-window"), mayBeInWindow || creation.setBy.tookEffect != yes, ops(e.publish, c),
 		"%v dropped a message as a duplicate of sequence %d, long after its duplicate window.", s, e.seq)
 }
 

@@ -104,7 +104,7 @@ func (s *stream) forEachMissing(r *read, f func(*entry)) {
 // the message, it must not come back. It runs before checkReads.
 func (s *stream) noteAbsences(r *read) {
 	if r.upToDate {
-		s.forEachMissing(r, func(e *entry) { e.requireRemoval(r.during.To, "" /* cause unknown */) })
+		s.forEachMissing(r, func(e *entry) { e.requireRemoval(r.during.To, fact{} /* cause unknown */) })
 	}
 }
 
@@ -119,27 +119,32 @@ func (s *stream) acceptLossesAsRemovals() {
 // reportAbsence reports that read r did not find e. context is the result of
 // [stream.describeEntry].
 func (s *stream) reportAbsence(r *read, e *entry, context string) {
-	what := fmt.Sprintf("sequence %d", e.seq)
+	what := fact{text: fmt.Sprintf("sequence %d", e.seq)}
 	if ttl := e.Get(headerTTL); ttl != "" {
-		what += " with the TTL " + ttl
+		what = fact{"ttl", what.text + " with the TTL " + ttl}
+		if ttl == "never" {
+			what.id = "ttl-never"
+		}
 	}
 	evidence := ops(e.publish, r.call)
 	seenAgain := e.lastSeenOnLeader > r.during.To
 	mayHaveBeenRemoved := e.replicaMayLackSince <= r.during.To
 	switch {
 	case !r.upToDate:
-		s.require(ackedMissing, false, evidence, "%v has a replica that lacks %s, which nothing removed.%s", s, what, context)
+		s.require(ackedMissing.as("on-replica"), false, evidence,
+			"%v has a replica that lacks %s, which nothing removed.%s", s, what, context)
 	case seenAgain && mayHaveBeenRemoved:
-		s.require(notRemoved, false, append(evidence, e.lastSeenOp), "%v had removed %s, and later had it again.%s", s, what,
-			s.reappearanceHint(e, e.lastSeenOnLeader))
+		s.require(notRemoved.as("came-back"), false, append(evidence, e.lastSeenOp),
+			"%v had removed %s, and later had it again.%s", s, what, s.reappearanceHint(e, e.lastSeenOnLeader))
 	case seenAgain:
-		s.require(ackedMissing, false, append(evidence, e.lastSeenOp),
+		s.require(ackedMissing.as("came-back"), false, append(evidence, e.lastSeenOp),
 			"%v did not find %s, and later had it again.%s", s, what, context)
 	case e.wasAcked():
-		s.require(ackedMissing, false, evidence,
+		s.require(ackedMissing.as("acked"), false, evidence,
 			"%v lost %s, which it had acknowledged and nothing removed.%s", s, what, context)
 	default:
-		s.require(ackedMissing, false, evidence, "%v lost %s, which it had stored and nothing removed.%s", s, what, context)
+		s.require(ackedMissing.as("stored"), false, evidence,
+			"%v lost %s, which it had stored and nothing removed.%s", s, what, context)
 	}
 }
 
@@ -150,10 +155,10 @@ func (s *stream) checkStaysRemoved(e *entry) bool {
 	if e.removed.To == forever {
 		return true
 	}
-	cause := cmp.Or(e.removalCause, "it was gone")
+	cause := cmp.Or(e.removalCause, fact{"gone", "it was gone"})
 	s.countCheck(notRemoved)
 	if e.lastSeenOnLeader > e.removed.To {
-		return s.require(notRemoved, false, append(ops(e.publish), e.lastSeenOp),
+		return s.require(notRemoved.as("on-leader"), false, append(ops(e.publish), e.lastSeenOp),
 			"%v still had sequence %d after %s.%s", s, e.seq, cause, s.reappearanceHint(e, e.lastSeenOnLeader))
 	}
 	for _, x := range e.observations {
@@ -162,7 +167,7 @@ func (s *stream) checkStaysRemoved(e *entry) bool {
 			continue
 		}
 		if x.during.From > s.afterStableTime(e.removed.To, semantics.ExpiryGrace) {
-			return s.require(notRemoved, false, append(ops(e.publish), x.op),
+			return s.require(notRemoved.as("on-replica"), false, append(ops(e.publish), x.op),
 				"%v has a replica that still had sequence %d after %s.%s", s, e.seq, cause, s.reappearanceHint(e, x.during.From))
 		}
 	}

@@ -97,7 +97,7 @@ func (s *stream) notePurge(purge *call) {
 			newer++
 		}
 		if understood && req.Keep == 0 && e.matches(req.Filter) && e.stored.Before(purge.applied) {
-			e.requireRemoval(purge.applied.To, "a purge")
+			e.requireRemoval(purge.applied.To, fact{"purge", "a purge"})
 		}
 	}
 }
@@ -115,7 +115,7 @@ func (s *stream) notePurgeWithKeep(c *call) {
 			continue
 		}
 		if newer >= r.Keep {
-			e.requireRemoval(c.applied.To, "a purge with keep")
+			e.requireRemoval(c.applied.To, fact{"purge-keep", "a purge with keep"})
 		} else if e.mustBePresent(c.applied) {
 			newer++
 		}
@@ -131,7 +131,7 @@ func (s *stream) deletionTarget(c *call) *entry {
 func (s *stream) noteDeletion(c *call) {
 	if e := s.deletionTarget(c); e != nil && e.stored.From <= c.effectDeadline {
 		e.allowRemoval(span(c.applied.From, c.propagatedBy))
-		e.requireRemoval(c.applied.To, "its deletion")
+		e.requireRemoval(c.applied.To, fact{"deletion", "its deletion"})
 	}
 }
 
@@ -143,13 +143,13 @@ func ttlOverflows(ttl string) bool {
 }
 
 // expiryHint returns a hint if e should have expired by the given time, in which case it may have
-// expired and come back. Otherwise it returns "".
-func (s *stream) expiryHint(e *entry, at int64) string {
+// expired and come back. Otherwise it returns the zero fact.
+func (s *stream) expiryHint(e *entry, at int64) fact {
 	ttl, _ := semantics.ParseTTL(e.Get(headerTTL))
 	if saturatingAdd(e.stored.To, s.configs.at(forever).Lifetime(ttl).Most) < at {
-		return " It has outlived its expiry."
+		return fact{"outlived-expiry", " It has outlived its expiry."}
 	}
-	return ""
+	return fact{}
 }
 
 // noteExpiry records when each entry may and must expire, by max_age or by its TTL, under each
@@ -196,7 +196,7 @@ func (s *stream) requireExpiry(e *entry, v version[streamConfig], ttl, lifetime 
 	if !grace.Before(s.clockFaultSpan) || !s.configs.always(grace, notExtended) {
 		return
 	}
-	e.requireRemoval(grace.To, "its expiry")
+	e.requireRemoval(grace.To, fact{"expiry", "its expiry"})
 	// Until the expiry timer fires, the message still counts toward the limits.
 	freesRoom := s.afterStableTime(due, semantics.ExpiredTakesRoom)
 	e.expirySpan = span(min(e.expirySpan.From, due), min(e.expirySpan.To, freesRoom))
@@ -222,7 +222,7 @@ func (s *stream) noteRollups() {
 				e.allowEviction(next.stored, next.seq)
 			}
 			if certain && e.matches(filter) {
-				e.requireRemoval(next.stored.To, "a roll-up")
+				e.requireRemoval(next.stored.To, fact{"rollup", "a roll-up"})
 			}
 		}
 	}

@@ -41,7 +41,7 @@ func (s *stream) checkReplicas() {
 			} else if context := s.describeEntry(e, report.At); !reported[context] {
 				// context lists the events that may have caused the loss. Report one message for each such list.
 				reported[context] = true
-				s.require(ackedMissing, false, ops(e.publish, s.calls[len(s.calls)-1]),
+				s.require(ackedMissing.as("on-disk"), false, ops(e.publish, s.calls[len(s.calls)-1]),
 					"%v has a replica on %s that lacks sequence %d, which nothing removed.%s", s,
 					report.Node, e.seq, context)
 			}
@@ -55,7 +55,8 @@ func (s *stream) checkReplicas() {
 			contexts = append(contexts, s.describeEntry(e, report.At))
 		}
 		slices.Sort(contexts)
-		s.require(ackedMissing, false, nil, "%v has a replica on %s with %d of the %d messages that nothing removed.%s", s,
+		s.require(ackedMissing.as("too-few"), false, nil,
+			"%v has a replica on %s with %d of the %d messages that nothing removed.%s", s,
 			report.Node, report.Msgs, len(required), strings.Join(slices.Compact(contexts), ""))
 	}
 }

@@ -40,13 +40,14 @@ func (m *model) observeRepublished() {
 		seen.during = span(s.alive.From, arrivedAt)
 		s.observe(seen)
 		// require reports a violation if its condition is false. Any configuration that the stream had so far may apply.
-		s.require(republishDiffers, slices.ContainsFunc(s.configs.during(seen.during), func(c *streamConfig) bool {
-			return c.Republish != nil && transformsTo(c.Republish.Transform, seen.Subject, arrivedOn)
-		}), []*history.Op{op}, "%v republished a message of %s to %s.", s, seen.Subject, arrivedOn)
+		s.require(republishDiffers.as("wrong-subject"),
+			slices.ContainsFunc(s.configs.during(seen.during), func(c *streamConfig) bool {
+				return c.Republish != nil && transformsTo(c.Republish.Transform, seen.Subject, arrivedOn)
+			}), []*history.Op{op}, "%v republished a message of %s to %s.", s, seen.Subject, arrivedOn)
 		// Around a fault or an election (an unstable period), a node may apply its Raft log again, and then republishes
 		// again.
 		if before := previous[message{s, seen.seq}]; before != nil && !s.mayHaveUnknownPast {
-			s.require(republishDiffers, m.unstable(span(before.Invoke, arrivedAt)), []*history.Op{before, op},
+			s.require(republishDiffers.as("twice"), m.unstable(span(before.Invoke, arrivedAt)), []*history.Op{before, op},
 				"%v republished sequence %d twice.", s, seen.seq)
 		}
 		previous[message{s, seen.seq}] = op

@@ -41,7 +41,7 @@ func (s *stream) noteRetentionRemovals() {
 			// The stream gets a grace period from when the audit saw that no consumer needs e.
 			when.To = saturatingAdd(max(when.From, s.drainedAt(e, queue)), semantics.AuditRemovalGrace)
 		}
-		e.noteRemoval(when, "the acks of its consumers")
+		e.noteRemoval(when, fact{"acks", "the acks of its consumers"})
 	}
 }
 

@@ -106,7 +106,11 @@ func (s *stream) schedules() (schedules []schedule) {
 
 func (s *stream) checkFiredAtMostOnce(sch schedule) {
 	if n := len(sch.firings); n > 0 {
-		s.require(scheduleTwice, n == 1, append(ops(sch.publish), evidenceFor(sch.firings[n-1])...),
+		var rule ruleOrWay = scheduleTwice
+		if n == 2 { // one crash can explain only one more firing
+			rule = scheduleTwice.as("twice")
+		}
+		s.require(rule, n == 1, append(ops(sch.publish), evidenceFor(sch.firings[n-1])...),
 			"%v fired the schedule %q %d times.%s", s, sch.publish.Wire.Data, n, s.crashHint(sch.firings[0]))
 	}
 }
@@ -126,22 +130,22 @@ func (s *stream) checkFiredAtLeastOnce(sch schedule, final auditState, firingsKn
 	case final.contains(seq):
 		// Faults may delay a firing, so the allowed lateness counts from the audit at the earliest.
 		deadline := max(int64(sch.due.Sub(s.h.Start)), s.auditStart) + semantics.AuditScheduleGrace
-		s.require(scheduleLost, final.call.Invoke < deadline, evidence,
+		s.require(scheduleLost.as("overdue"), final.call.Invoke < deadline, evidence,
 			"%v still has the schedule at sequence %d, long after its time and the faults.", s, seq)
 	case firingsKnown && len(sch.successors) == 0:
-		s.require(scheduleLost, len(sch.firings) > 0, evidence,
+		s.require(scheduleLost.as("dropped"), len(sch.firings) > 0, evidence,
 			"%v lost the schedule at sequence %d without firing it.", s, seq)
 	}
 }
 
-// crashHint returns a hint if a node crashed just after e was stored, and "" otherwise.
-func (s *stream) crashHint(e *entry) string {
+// crashHint returns a hint if a node crashed just after e was stored, and the zero fact otherwise.
+func (s *stream) crashHint(e *entry) fact {
 	at := e.timestamp - s.h.Start.UnixNano()
 	// MaxPropagationDelay is how long a write may take to reach all nodes. lastOutage returns -1 if there was no outage.
 	if e.timestamp == 0 || s.lastOutage(span(at, at+semantics.MaxPropagationDelay), history.FaultKills) < 0 {
-		return ""
+		return fact{}
 	}
-	return " A node crashed right after the first."
+	return fact{"after-crash", " A node crashed right after the first."}
 }
 
 // allMessagesKnown reports whether the model knows every message that the stream ever stored, other
@@ -160,15 +164,15 @@ func (s *stream) allMessagesKnown(final auditState) bool {
 func (s *stream) checkFiring(sch schedule, e *entry) {
 	c := sch.publish
 	evidence := append(ops(c), evidenceFor(e)...)
-	s.require(scheduleWrong, c.tookEffect != no && e.Subject == c.Wire.Get("Nats-Schedule-Target"), evidence,
-		"%v fired the schedule %q to %s, which no stored schedule asked for.", s, c.Wire.Data, e.Subject)
+	s.require(scheduleWrong.as("wrong-target"), c.tookEffect != no && e.Subject == c.Wire.Get("Nats-Schedule-Target"),
+		evidence, "%v fired the schedule %q to %s, which no stored schedule asked for.", s, c.Wire.Data, e.Subject)
 	i := slices.IndexFunc(e.observations, func(x observation) bool { return x.timestamp != 0 })
 	if i < 0 || s.hadWrongClock() {
 		return
 	}
 	stamp := time.Unix(0, e.observations[i].timestamp)
 	// A repeating schedule has a zero due time, so it always passes.
-	s.require(scheduleWrong, !stamp.Add(time.Duration(clockSlack)).Before(sch.due), evidence,
+	s.require(scheduleWrong.as("early"), !stamp.Add(time.Duration(clockSlack)).Before(sch.due), evidence,
 		"%v fired the schedule %q %v before its time.", s, c.Wire.Data, sch.due.Sub(stamp))
 	for _, successor := range sch.successors {
 		if c.tookEffect != yes || successor.tookEffect != yes {
@@ -177,7 +181,7 @@ func (s *stream) checkFiring(sch schedule, e *entry) {
 		// A firing may already be on its way when the schedule ends.
 		inTime := e.seq < successor.ack.Seq || int64(stamp.Sub(s.h.Start)) < s.propagationDeadline(successor.answeredAt)
 		// require returns its condition. One violation is enough for a firing.
-		if !s.require(scheduleWrong, inTime, append(evidence, successor.Op),
+		if !s.require(scheduleWrong.as("ended"), inTime, append(evidence, successor.Op),
 			"%v fired the schedule %q after sequence %d had ended it.", s, c.Wire.Data, successor.ack.Seq) {
 			return
 		}

@@ -3,6 +3,7 @@ package model
 import (
 	"encoding/base64"
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -349,7 +350,7 @@ func TestAMessageIsForgottenOnlyWithARestartAndRoomForIt(t *testing.T) {
 		s.event("mark", AuditMark)
 		s.finds(1, "a")
 		r := Check(&s.History, Options{})
-		if len(r.Violations) != 1 || strings.HasSuffix(r.Violations[0].Text, forgottenEvictionHint) != (x.restart && x.room) {
+		if len(r.Violations) != 1 || slices.Contains(r.Violations[0].Facts, "room-again") != (x.restart && x.room) {
 			t.Errorf("%+v: violations %+v", x, r.Violations)
 		}
 	}

@@ -7,7 +7,7 @@
   fixed: v2.11.3
   signatures:
     - name: '.*-(not-converged|replicas-differ|wrong-state)'
-      text: ['agree on (a|the) leader']
+      facts: ['leaders-differ']
       features: ['scale|move|peer|replicas']
 
 - pull: 8431
@@ -59,7 +59,10 @@
   fixed: v2.12.3
   signatures:
     - name: '.*-(not-converged|replicas-differ|wrong-state)|.*-(not-removed|over-limit)'
-      text: ['copies differ|lacks|replicas? differ|\[R[2-5], file']
+      text: ['\[R[2-5], file']
+      features: ['snapshot|backup|restore']
+    - name: '.*-(not-converged|replicas-differ)'
+      facts: ['lacks-.*']
       features: ['snapshot|backup|restore']
 
 - pull: 7819
@@ -78,7 +81,7 @@
   fixed: v2.14.1
   signatures:
     - name: 'raft-rules-(entries-differ|commit-lost)'
-      text: ['meta']
+      facts: ['meta-group']
       features: ['topology leaf']
 
 - pull: 8389

@@ -7,7 +7,7 @@
   fixed: v2.11.2
   signatures:
     - name: '.*-members-differ'
-      text: ['C-R\d|onsumer']
+      facts: ['consumer-group']
 
 - pull: 6753
   class: loss
@@ -94,7 +94,7 @@
   fixed: v2.11.6
   signatures:
     - name: '.*-(not-converged|replicas-differ|wrong-state)'
-      text: ['is left over|(2|3) of 1 copies exist|[45] of 3 copies exist']
+      facts: ['replica-left-over']
       features: ['scale|move|peer|replicas']
 
 - pull: 7795

@@ -65,7 +65,7 @@ func anyPair(replicas []replica, holds func(a, b replica) bool) bool {
 
 // differsBeyondInFlight reports whether a lacks data that b has although both have the same last sequence, so that
 // messages in flight cannot explain the difference. a.lacks(b) describes what a is missing, or is "".
-func differsBeyondInFlight(a, b replica) bool { return a.Last == b.Last && a.lacks(b) != "" }
+func differsBeyondInFlight(a, b replica) bool { return a.Last == b.Last && a.lacks(b).Why != "" }
 
 // differsBeyondExpiry is like differsBeyondInFlight, but also tolerates that a has expired more messages than b.
 func differsBeyondExpiry(a, b replica) bool {
@@ -92,7 +92,7 @@ func (b busyStreamTracker) recordPoll(views []View, agreed map[string]bool) {
 		before, polled := b[target]
 		allReplicasAnswered := len(replicas) == min(replicas[0].Replicas, len(views))
 		// leaderless describes a missing or disputed leader, and is "" if the replicas agree on one.
-		if polled && allReplicasAnswered && leaderless(replicas) == "" { // otherwise all counts restart
+		if polled && allReplicasAnswered && leaderless(replicas).Why == "" { // otherwise all counts restart
 			diverged := lowestLast < before.lastSeq || anyPair(replicas, differsBeyondExpiry)
 			now.appendLaps = before.appendLaps.advance(anyPair(replicas, differsBeyondInFlight), lowestLast, now.lastSeq)
 			now.expiryLaps = before.expiryLaps.advance(diverged, slices.Min(firsts), slices.Max(firsts))

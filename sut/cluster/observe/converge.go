@@ -30,7 +30,7 @@ type Progress struct {
 	Replicas  int      // the smallest configured R among them
 	Current   bool
 	Identical bool
-	Why       string // the first condition that was not met
+	Unmet     // the first condition that was not met
 	// Bootstrapped is when every node first saw all control-plane buckets with their replicas. It is
 	// zero with plain nats-server.
 	Bootstrapped time.Time
@@ -109,12 +109,12 @@ func lastLogLine(ctx context.Context, n cluster.Node) string {
 func poll(ctx context.Context, c cluster.Cluster, want Want, agreed map[string]bool, busy busyStreamTracker) Progress {
 	ready, statuses := askReady(ctx, c)
 	p := Progress{Ready: ready}
-	p.Why = p.buckets(statuses, want)
+	p.Unmet = p.buckets(statuses, want)
 	if want.Buckets > 0 && p.Buckets >= want.Buckets && p.Replicas >= want.Replicas {
 		p.Bootstrapped = time.Now()
 	}
 	if n := len(c.Nodes()); len(ready) < n {
-		p.Why = fmt.Sprintf("%d of %d nodes are ready", len(ready), n)
+		p.Unmet = unmet(NodeNotReady, "%d of %d nodes are ready", len(ready), n)
 	}
 	if p.Why != "" {
 		return p
@@ -126,30 +126,31 @@ func poll(ctx context.Context, c cluster.Cluster, want Want, agreed map[string]b
 		}
 	}
 	busy.recordPoll(views, agreed)
-	p.Current, p.Identical, p.Why = agreement(views, agreed)
-	if p.Why = cmp.Or(p.Why, membership(views), oneMetaLeader(views)); p.Why == "" {
-		p.Why = missingLink(ctx, c)
+	p.Current, p.Identical, p.Unmet = agreement(views, agreed)
+	if p.Unmet = cmp.Or(p.Unmet, membership(views), oneMetaLeader(views)); p.Why == "" {
+		p.Unmet = missingLink(ctx, c)
 	}
 	p.OK = p.Why == ""
 	return p
 }
 
 // membership reports a meta group that lacks a node. nats-server calls such a node healthy.
-func membership(vs []View) (why string) {
+func membership(vs []View) Unmet {
 	following := map[string]int{}
 	for _, v := range vs {
 		following[v.MetaLeader]++
 	}
 	for _, v := range vs {
 		if n := following[v.MetaLeader]; v.MetaLeader == string(v.Node) && v.MetaSize < n {
-			return fmt.Sprintf("%d nodes follow the meta leader %s, but its group has %d members", n, v.Node, v.MetaSize)
+			return unmet(MetaMemberMissing, "%d nodes follow the meta leader %s, but its group has %d members",
+				n, v.Node, v.MetaSize)
 		}
 	}
-	return ""
+	return Unmet{}
 }
 
 // oneMetaLeader reports a meta group of a topology whose nodes do not all follow the same leader.
-func oneMetaLeader(vs []View) (why string) {
+func oneMetaLeader(vs []View) Unmet {
 	first := map[string]View{} // by domain
 	for _, v := range vs {
 		if len(v.site.Nodes) == 0 || !v.site.HasJetStream() || v.alone {
@@ -157,32 +158,32 @@ func oneMetaLeader(vs []View) (why string) {
 		}
 		switch other, ok := first[v.domain]; {
 		case v.MetaLeader == "":
-			return fmt.Sprintf("%s has no meta leader", v.Node)
+			return unmet(MetaLeaderless, "%s has no meta leader", v.Node)
 		case !ok:
 			first[v.domain] = v
 		case other.MetaLeader != v.MetaLeader:
-			return fmt.Sprintf("%s follows the meta leader %s, and %s follows %s", other.Node, other.MetaLeader, v.Node,
-				v.MetaLeader)
+			return unmet(MetaLeadersDiffer, "%s follows the meta leader %s, and %s follows %s",
+				other.Node, other.MetaLeader, v.Node, v.MetaLeader)
 		}
 	}
-	return ""
+	return Unmet{}
 }
 
 // buckets checks the control plane and returns the first unmet condition.
-func (p *Progress) buckets(statuses map[cluster.NodeID]*status, want Want) string {
+func (p *Progress) buckets(statuses map[cluster.NodeID]*status, want Want) Unmet {
 	if want.Buckets == 0 {
-		return ""
+		return Unmet{}
 	}
 	p.Buckets, p.Replicas = -1, -1
-	why := ""
+	var why Unmet
 	for id, s := range statuses {
 		if s == nil {
 			p.Buckets, p.Replicas = 0, 0
-			return fmt.Sprintf("%s does not answer with its status", id)
+			return unmet(NodeSilent, "%s does not answer with its status", id)
 		}
 		for _, peer := range s.Peers {
 			if peer.Placeable != nil && !*peer.Placeable {
-				why = fmt.Sprintf("%s cannot place streams on %s yet", id, peer.Name)
+				why = unmet(NodeNotPlaceable, "%s cannot place streams on %s yet", id, peer.Name)
 			}
 		}
 		n := 0
@@ -195,7 +196,7 @@ func (p *Progress) buckets(statuses map[cluster.NodeID]*status, want Want) strin
 				p.Replicas = b.Replicas
 			}
 			if b.Leader == "" || b.Replicas < want.Replicas {
-				why = fmt.Sprintf("%s sees bucket %s at R%d with leader %q", id, b.Name, b.Replicas, b.Leader)
+				why = unmet(BucketNotReady, "%s sees bucket %s at R%d with leader %q", id, b.Name, b.Replicas, b.Leader)
 			}
 		}
 		if p.Buckets < 0 || n < p.Buckets {
@@ -203,7 +204,7 @@ func (p *Progress) buckets(statuses map[cluster.NodeID]*status, want Want) strin
 		}
 	}
 	if p.Buckets < want.Buckets {
-		return fmt.Sprintf("a node sees %d of %d buckets", p.Buckets, want.Buckets)
+		return unmet(BucketMissing, "a node sees %d of %d buckets", p.Buckets, want.Buckets)
 	}
 	return why
 }
@@ -247,7 +248,7 @@ func getStatus(ctx context.Context, url string) *status {
 }
 
 // agreement compares the replicas of all nodes and returns the first difference.
-func agreement(vs []View, agreed map[string]bool) (current, identical bool, why string) {
+func agreement(vs []View, agreed map[string]bool) (current, identical bool, why Unmet) {
 	copies := map[string][]replica{}
 	home, members := map[string]string{}, map[string][]string{} // the cluster of each stream, and their nodes
 	for i := range vs {
@@ -269,7 +270,7 @@ func agreement(vs []View, agreed map[string]bool) (current, identical bool, why 
 		}
 		cur, same, w := streamAgrees(target, ss, members[home[target]])
 		current, identical = current && cur, identical && same
-		if w != "" && (why == "" || w < why) {
+		if w.Why != "" && (why.Why == "" || w.Why < why.Why) {
 			why = w
 		}
 		agreed[target] = cur && same
@@ -282,17 +283,18 @@ func agreement(vs []View, agreed map[string]bool) (current, identical bool, why 
 // other node to go to may still list one that was removed.
 //
 // The reason names the replica and what it lacks. Figures follow in parentheses.
-func streamAgrees(target string, ss []replica, members []string) (current, same bool, why string) {
+func streamAgrees(target string, ss []replica, members []string) (current, same bool, why Unmet) {
 	why = cmp.Or(miscounted(ss, members), leaderless(ss), lagging(ss, members))
-	if why != "" {
-		return false, false, target + ": " + why
+	if why.Why != "" {
+		return false, false, why.of(target)
 	}
 	for _, s := range ss[1:] {
-		if why = Difference(ss[0].node, ss[0].Stream, s.node, s.Stream); why != "" {
-			return true, false, fmt.Sprintf("%s: %s (%s; %s)", target, why, ss[0].holds(), s.holds())
+		if why = Difference(ss[0].node, ss[0].Stream, s.node, s.Stream); why.Why != "" {
+			why.Why += fmt.Sprintf(" (%s; %s)", ss[0].holds(), s.holds())
+			return true, false, why.of(target)
 		}
 	}
-	return true, true, ""
+	return true, true, Unmet{}
 }
 
 // replica is the copy of a stream on one node.
@@ -305,45 +307,48 @@ func (r replica) holds() string {
 	return fmt.Sprintf("%s has %d messages of %d bytes in %d..%d", r.node, r.Msgs, r.Bytes, r.First, r.Last)
 }
 
-// Difference says which of two replicas of a stream lacks what. It is "" if their figures are equal.
-func Difference(node cluster.NodeID, s *Stream, otherNode cluster.NodeID, other *Stream) string {
+// Difference says which of two replicas of a stream lacks what. It is zero if their figures are equal.
+func Difference(node cluster.NodeID, s *Stream, otherNode cluster.NodeID, other *Stream) Unmet {
 	a, b := replica{node, s}, replica{otherNode, other}
 	return cmp.Or(a.lacks(b), b.lacks(a))
 }
 
 // lacks names the gravest difference, if r is the one with less.
-func (r replica) lacks(o replica) string {
-	what, less := "bytes of the messages that %s has", r.Bytes < o.Bytes
+func (r replica) lacks(o replica) Unmet {
+	condition, what, less := LacksBytes, "bytes of the messages that %s has", r.Bytes < o.Bytes
 	switch {
 	case r.Last != o.Last:
-		what, less = "the last messages that %s has", r.Last < o.Last
+		condition, what, less = LacksLast, "the last messages that %s has", r.Last < o.Last
+		if r.Msgs+o.Msgs == 0 {
+			condition = LacksLastEmpty
+		}
 	case r.First != o.First && r.Msgs+o.Msgs > 0: // an empty stream starts at 0, 1 or last+1
-		what, less = "old messages that %s still has", r.First > o.First
+		condition, what, less = LacksOld, "old messages that %s still has", r.First > o.First
 	case r.Msgs != o.Msgs:
-		what, less = "messages in the middle that %s has", r.Msgs < o.Msgs
+		condition, what, less = LacksMiddle, "messages in the middle that %s has", r.Msgs < o.Msgs
 	}
 	if !less {
-		return ""
+		return Unmet{}
 	}
-	return fmt.Sprintf("the replica on %s lacks "+what, r.node, o.node)
+	return unmet(condition, "the replica on %s lacks "+what, r.node, o.node)
 }
 
-func miscounted(ss []replica, members []string) string {
+func miscounted(ss []replica, members []string) Unmet {
 	want := min(ss[0].Replicas, cmp.Or(len(members), ss[0].Replicas))
 	if want <= 0 || len(ss) == want {
-		return ""
+		return Unmet{}
 	}
-	why, nodes := "a replica is missing", []string{}
+	condition, why, nodes := ReplicaMissing, "a replica is missing", []string{}
 	if len(ss) > want {
-		why = "a replica is left over"
+		condition, why = ReplicaLeftOver, "a replica is left over"
 	}
 	for _, s := range ss {
 		nodes = append(nodes, string(s.node))
 	}
-	return fmt.Sprintf("%s (%d are configured; found on %s)", why, want, strings.Join(nodes, ", "))
+	return unmet(condition, "%s (%d are configured; found on %s)", why, want, strings.Join(nodes, ", "))
 }
 
-func leaderless(ss []replica) string {
+func leaderless(ss []replica) Unmet {
 	leaders, views := map[string]bool{}, []string{}
 	for _, s := range ss {
 		leaders[s.Leader] = true
@@ -353,14 +358,14 @@ func leaderless(ss []replica) string {
 	hasGroup := ss[0].Replicas > 1 || ss[0].Replicas == 1 && len(ss[0].Peers) > 0
 	switch {
 	case !hasGroup || len(leaders) == 1 && !leaders[""]:
-		return ""
+		return Unmet{}
 	case len(leaders) == 1:
-		return "its replicas elect no leader"
+		return unmet(Leaderless, "its replicas elect no leader")
 	}
-	return fmt.Sprintf("its replicas disagree on the leader (%s)", strings.Join(views, ", "))
+	return unmet(LeadersDiffer, "its replicas disagree on the leader (%s)", strings.Join(views, ", "))
 }
 
-func lagging(ss []replica, members []string) string {
+func lagging(ss []replica, members []string) Unmet {
 	for _, s := range ss {
 		for _, p := range s.Peers {
 			removed := len(ss) < ss[0].Replicas && !slices.Contains(members, p.Name)
@@ -371,11 +376,11 @@ func lagging(ss []replica, members []string) string {
 			if i := slices.IndexFunc(ss, func(r replica) bool { return string(r.node) == p.Name }); i >= 0 {
 				figures = append(figures, ss[i].holds())
 			}
-			return fmt.Sprintf("the replica on %s does not catch up with the leader %s (%s)", p.Name, s.node,
+			return unmet(ReplicaLags, "the replica on %s does not catch up with the leader %s (%s)", p.Name, s.node,
 				strings.Join(figures, "; "))
 		}
 	}
-	return ""
+	return Unmet{}
 }
 
 // hasCurrentView reports whether this view knows which peers are current: a follower reports all

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
-	"fmt"
 	"slices"
 
 	"github.com/unibus/unibus/sut/cluster"
@@ -14,11 +13,11 @@ import (
 // each other through gateways, and each node of a leaf cluster connects to the hub that its LeafOf names.
 
 // missingLink describes the first gateway or leaf connection in the topology that is not established, or returns
-// "" if all are. A node's readiness check does not cover these connections.
-func missingLink(ctx context.Context, c cluster.Cluster) string {
+// the zero value if all are. A node's readiness check does not cover these connections.
+func missingLink(ctx context.Context, c cluster.Cluster) Unmet {
 	t := c.Spec().Topology
 	if len(t.Clusters) < 2 {
-		return ""
+		return Unmet{}
 	}
 	var hubs []string // the hub clusters that currently have members
 	for _, id := range cluster.IDs(c) {
@@ -27,23 +26,23 @@ func missingLink(ctx context.Context, c cluster.Cluster) string {
 		}
 	}
 	for _, n := range c.Nodes() {
-		var why string
+		var why Unmet
 		if site, _ := t.SiteOf(n.ID()); site.LeafOf != "" {
 			hub, _ := t.Site(site.LeafOf)
 			why = missingLeafLink(ctx, n, hub)
 		} else if len(hubs) > 1 {
 			why = missingGateway(ctx, n, site.Name, hubs)
 		}
-		if why != "" {
+		if why.Why != "" {
 			return why
 		}
 	}
-	return ""
+	return Unmet{}
 }
 
 // missingGateway describes the first other hub cluster to which n has no outbound gateway connection, or returns
-// "".
-func missingGateway(ctx context.Context, n cluster.Node, ownCluster string, hubs []string) string {
+// the zero value.
+func missingGateway(ctx context.Context, n cluster.Node, ownCluster string, hubs []string) Unmet {
 	var gatewayz struct {
 		Outbound map[string]json.RawMessage `json:"outbound_gateways"`
 	}
@@ -52,15 +51,15 @@ func missingGateway(ctx context.Context, n cluster.Node, ownCluster string, hubs
 	}
 	for _, hub := range hubs {
 		if hub != ownCluster && gatewayz.Outbound[hub] == nil {
-			return fmt.Sprintf("%s has no gateway connection to %s", n.ID(), hub)
+			return unmet(GatewayMissing, "%s has no gateway connection to %s", n.ID(), hub)
 		}
 	}
-	return ""
+	return Unmet{}
 }
 
 // missingLeafLink describes the shortfall if n has fewer leaf connections to its hub than it has remotes, or
-// returns "". A leaf node has one remote per account.
-func missingLeafLink(ctx context.Context, n cluster.Node, hub cluster.Site) string {
+// returns the zero value. A leaf node has one remote per account.
+func missingLeafLink(ctx context.Context, n cluster.Node, hub cluster.Site) Unmet {
 	var varz struct {
 		Leaf struct {
 			Remotes []json.RawMessage `json:"remotes"`
@@ -84,12 +83,12 @@ func missingLeafLink(ctx context.Context, n cluster.Node, hub cluster.Site) stri
 		}
 	}
 	if want := max(1, len(varz.Leaf.Remotes)); links < want {
-		return fmt.Sprintf("%s has %d of %d leaf links to %s", n.ID(), links, want, hub.Name)
+		return unmet(LeafLinkMissing, "%s has %d of %d leaf links to %s", n.ID(), links, want, hub.Name)
 	}
-	return ""
+	return Unmet{}
 }
 
 // describeNoResponse describes a node whose monitoring request failed.
-func describeNoResponse(id cluster.NodeID, err error) string {
-	return fmt.Sprintf("%s does not answer: %v", id, err)
+func describeNoResponse(id cluster.NodeID, err error) Unmet {
+	return unmet(NodeSilent, "%s does not answer: %v", id, err)
 }

@@ -179,20 +179,24 @@ func TestAgreement(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			current, identical, why := agreement(c.views, map[string]bool{})
-			if current != c.current || identical != c.identical || why != c.why {
-				t.Errorf("current %t, identical %t, %q; want %t, %t, %q", current, identical, why, c.current, c.identical, c.why)
+			if (why.Condition == "") != (c.why == "") || why.Stream != "" && !strings.HasPrefix(c.why, why.Stream+": ") {
+				t.Errorf("the fields of %+v do not match its text", why)
+			}
+			if current != c.current || identical != c.identical || why.Why != c.why {
+				t.Errorf("current %t, identical %t, %q; want %t, %t, %q", current, identical, why.Why, c.current, c.identical,
+					c.why)
 			}
 		})
 	}
 	t.Run("seen equal once", func(t *testing.T) {
 		agreed := map[string]bool{}
-		if _, _, why := agreement(all(n1, [3]uint64{5, 5, 5}), agreed); why != "" {
+		if _, _, why := agreement(all(n1, [3]uint64{5, 5, 5}), agreed); why.Why != "" {
 			t.Errorf("alike: %q", why)
 		}
-		if _, _, why := agreement(all(n1, [3]uint64{9, 8, 7}), agreed); why != "" {
+		if _, _, why := agreement(all(n1, [3]uint64{9, 8, 7}), agreed); why.Why != "" {
 			t.Errorf("written to since: %q", why)
 		}
-		if _, _, why := agreement(silent, agreed); why == "" {
+		if _, _, why := agreement(silent, agreed); why.Why == "" {
 			t.Error("a node that does not answer is not converged, whatever was seen before")
 		}
 	})

@@ -29,7 +29,10 @@ func (b Bug) Facts() program.ServerBug { return program.KnownBug(b.ID) }
 // A Signature distinguishes a bug from others with the same symptom. Every string is a regular expression, and
 // each must match at least one element of the [Failure] field with the same name.
 type Signature struct {
-	Name     string   `yaml:"name"` // must match the whole name
+	Name  string   `yaml:"name"`  // must match the whole name
+	Facts []string `yaml:"facts"` // each must match a whole fact
+	// Text must match only what does not depend on the wording of a checker's sentence: names, the options and events
+	// in square brackets, and what the sentence quotes from a server or a client.
 	Text     []string `yaml:"text"`
 	Errors   []string `yaml:"errors"`
 	Steps    []string `yaml:"steps"`
@@ -38,11 +41,15 @@ type Signature struct {
 	Logs []string `yaml:"logs"`
 	// InTurn must match steps in this order, all on the same node, which the failure's text must name.
 	InTurn []string `yaml:"in_turn"`
+	// MaxCount is the highest [Failure.Count] that the bug can explain; 0 means any.
+	MaxCount int `yaml:"max_count"`
 }
 
 // A Failure holds the properties of a failed run that signatures are matched against.
 type Failure struct {
 	Name     string   // the failed claim's ID and the failure code, as in "converged-not-converged"
+	Facts    []string // IDs for the way in which the promise was broken, such as "lacks-old"
+	Count    int      // how often it was broken; 0 in a stored finding
 	Text     string   // what happened
 	Errors   []string // the nodes' last warnings and errors
 	Steps    []string // faults and operator actions, with their parameters and nodes
@@ -57,13 +64,21 @@ func (s Signature) Matches(f Failure) bool {
 	for _, p := range s.Logs {
 		logs = append(logs, strings.ReplaceAll(p, "STREAM", cmp.Or(regexp.QuoteMeta(f.Stream), `[\w-]+`)))
 	}
-	sameFailure := allMatch([]string{"^(" + s.Name + ")$"}, f.Name) && allMatch(s.Text, f.Text) &&
-		allMatch(s.Errors, f.Errors...)
-	if !sameFailure {
+	sameFailure := allMatch(whole(s.Name), f.Name) && allMatch(whole(s.Facts...), f.Facts...) &&
+		allMatch(s.Text, f.Text) && allMatch(s.Errors, f.Errors...)
+	if !sameFailure || s.MaxCount > 0 && f.Count > s.MaxCount {
 		return false
 	}
 	sameRun := allMatch(s.Steps, f.Steps...) && allMatch(s.Features, f.Features...) && allMatch(logs, f.Logs...)
 	return sameRun && (len(s.InTurn) == 0 || s.inTurn(f))
+}
+
+// whole anchors each pattern at both ends.
+func whole(patterns ...string) (anchored []string) {
+	for _, p := range patterns {
+		anchored = append(anchored, "^("+p+")$")
+	}
+	return anchored
 }
 
 var nodeName = regexp.MustCompile(`\bn\d+\b`)
@@ -90,7 +105,7 @@ func allMatch(patterns []string, lines ...string) bool {
 
 // Check returns an error for a malformed pattern.
 func (s Signature) Check() error {
-	for _, p := range slices.Concat([]string{s.Name}, s.Text, s.Errors, s.Steps, s.Features, s.Logs, s.InTurn) {
+	for _, p := range slices.Concat([]string{s.Name}, s.Facts, s.Text, s.Errors, s.Steps, s.Features, s.Logs, s.InTurn) {
 		if _, err := regexp.Compile(p); err != nil {
 			return err
 		}

@@ -22,18 +22,22 @@ func TestKnownBugsAreWellFormed(t *testing.T) {
 }
 
 func TestEveryPartOfASignatureCounts(t *testing.T) {
-	s := bugs.Signature{Name: "a-b|c-d", Text: []string{"lost"}, Errors: []string{"disk", "full$"},
+	s := bugs.Signature{Name: "a-b|c-d", Facts: []string{"acked|stored"}, MaxCount: 2,
+		Text: []string{"lost"}, Errors: []string{"disk", "full$"},
 		Steps: []string{"kill"}, Features: []string{"^ttl$"}, Logs: []string{"reset STREAM"}}
 	for name, change := range map[string]func(*bugs.Failure){
 		"":          func(*bugs.Failure) {},
 		"name":      func(f *bugs.Failure) { f.Name = "a-b-c" },
+		"facts":     func(f *bugs.Failure) { f.Facts = []string{"unacked"} },
+		"count":     func(f *bugs.Failure) { f.Count = 3 },
 		"text":      func(f *bugs.Failure) { f.Text = "stalled" },
 		"one error": func(f *bugs.Failure) { f.Errors = f.Errors[:1] },
 		"stream":    func(f *bugs.Failure) { f.Stream = "T" },
 		"steps":     func(f *bugs.Failure) { f.Steps = nil },
 		"features":  func(f *bugs.Failure) { f.Features = []string{"no-ttl"} },
 	} {
-		f := bugs.Failure{Name: "a-b", Text: "S lost 7", Errors: []string{"n1: disk", "n2: full"},
+		f := bugs.Failure{Name: "a-b", Facts: []string{"acked", "ttl"}, Count: 2,
+			Text: "S lost 7", Errors: []string{"n1: disk", "n2: full"},
 			Steps: []string{"pause on n1", "kill on n2"}, Features: []string{"ttl"}, Stream: "S",
 			Logs: []string{"", "start\nreset S\n"}}
 		if change(&f); s.Matches(f) != (name == "") {

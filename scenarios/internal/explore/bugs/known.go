@@ -10,7 +10,8 @@ import "slices"
 // faults was a crash at a stream's metadata file. A signature's fields are matched against:
 //
 //	Name       the failure's whole name, "CLAIM-CODE"
-//	Text       its description
+//	Facts      the IDs of the ways in which the promise was broken, such as "lacks-old"
+//	Text       the names, options and quoted errors in its description, but never the description's own words
 //	Errors     the nodes' last warnings and errors
 //	Logs       a node's entire log; STREAM stands for the name of the affected stream
 //	Steps      the faults and operator actions, with their parameters and nodes
@@ -39,6 +40,8 @@ func Known() []Bug {
 // "jetstream" workload, which sends random requests.
 func fixedWorkloadBugs() []Bug {
 	metaCrash := []string{`crash \(.*file: meta\.(sum|inf)`}
+	rejectedOnWorkQueue := []string{`> STREAM > \w+' rejected by assigned member: .* on workqueue`}
+	indexCrash := []string{`crash \(.*file: index\.db`}
 	return []Bug{{
 		ID: "update-crash",
 		Signatures: []Signature{
@@ -59,8 +62,8 @@ func fixedWorkloadBugs() []Bug {
 	}, {
 		ID: "purged-return",
 		Signatures: []Signature{
-			{Name: `purges-exact-(sequence-gap|over-limit)`, Text: []string{`is there, and only those from \d+ on may be`},
-				Steps: []string{`crash \(.*file: index\.db`}},
+			{Name: `purges-exact-over-limit`, Steps: indexCrash},
+			{Name: `purges-exact-sequence-gap`, Facts: []string{`over-limit`}, Steps: indexCrash},
 		},
 	}, {
 		ID: "ack-disk-full",
@@ -76,14 +79,14 @@ func fixedWorkloadBugs() []Bug {
 	}, {
 		ID: "job-stays",
 		Signatures: []Signature{
-			{Name: `work-queue-not-removed`, Text: []string{`^[12] jobs are still`},
+			{Name: `work-queue-not-removed`, MaxCount: 2,
 				Steps: []string{`crash .* on n1`, `crash .* on n2`, `crash .* on n3`}},
 		},
 	}, {
 		ID: "member-refused",
 		Signatures: []Signature{
-			{Name: stallFailures, Text: []string{`3 nodes follow the meta leader \w+, but its group has 2 members`},
-				Steps: []string{`crash|kill|power-failure`}, Features: []string{`^first-start$`}},
+			{Name: stallFailures, Facts: []string{`meta-member-missing`},
+				Steps: []string{`crash|kill|power-failure`}, Features: []string{`^first-start$`, `^3 nodes$`}},
 		},
 	}, {
 		ID: "log-deleted",
@@ -94,11 +97,11 @@ func fixedWorkloadBugs() []Bug {
 	}, {
 		ID: "filter-not-unique", Damages: true, // also explains the followOnFailures on the same stream
 		Signatures: []Signature{
-			{Name: `converged-not-converged`, Text: []string{`nodes are ready`},
+			{Name: `converged-not-converged`, Facts: []string{`node-not-ready`},
 				Errors: []string{`assignment error: .* on workqueue stream`}},
-			{Name: `converged-not-converged|model-allows-work-queue-shared`, Text: []string{`assignment error|shares`},
-				Logs: []string{`> STREAM > \w+' rejected by assigned member: .* on workqueue`}},
-			{Name: `converged-not-converged`, Text: []string{`nodes are ready`}, // it was created on only some of its nodes
+			{Name: `converged-not-converged`, Text: []string{`assignment error`}, Logs: rejectedOnWorkQueue},
+			{Name: `model-allows-work-queue-shared`, Logs: rejectedOnWorkQueue},
+			{Name: `converged-not-converged`, Facts: []string{`node-not-ready`}, // it was created on only some of its nodes
 				Errors: []string{`filter subject that overlaps`, `not unique on workqueue stream`}},
 		},
 	}, {

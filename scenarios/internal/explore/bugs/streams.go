@@ -2,8 +2,9 @@ package bugs
 
 // This file lists signatures of known nats-server bugs; bugs.go defines how they are matched. A bug matches a
 // failure if one of its signatures does, and a signature matches if all its regular expressions do. Name is
-// matched against the failure's "CLAIM-CODE", Text against its description, Steps against the run's faults,
-// Features against its workloads and their options, and Errors and Logs against the nodes' logs, with STREAM
+// matched against the failure's "CLAIM-CODE", Facts against the IDs of the ways in which the
+// promise was broken, Text against the names, options and quoted errors in its description, Steps against the run's
+// faults, Features against its workloads and their options, and Errors and Logs against the nodes' logs, with STREAM
 // standing for the affected stream. program.KnownBug(ID) says what each bug does.
 //
 // Membershipd means that membershipd has the bug too. Damages means that the bug also explains other failures of
@@ -18,11 +19,13 @@ const (
 	laterInBrackets  = `[^\]]*`
 	// messageHistory matches the start of a lost message's history: "[the message; after deletion ahead, restart]".
 	messageHistory = `\[the message; ` + laterInBrackets
-	// removedElsewhere matches replicas that stored the same sequences but now hold different messages.
-	removedElsewhere = `lacks (old messages|messages in the middle|bytes)|has other messages`
-	// cameBack matches a message that a client read after it had been removed.
-	cameBack = `later had it again|after it was gone`
 )
+
+// cameBack matches the facts of a message that a client read after it had been removed.
+const cameBack = `came-back|gone`
+
+// removedElsewhere matches the facts of replicas that stored the same sequences but now hold different messages.
+var removedElsewhere = []string{`lacks-(old|middle|bytes)|other-messages`}
 
 // replayBugs returns the bugs in which replicas apply the same Raft log in different ways.
 func replayBugs() []Bug {
@@ -33,31 +36,32 @@ func replayBugs() []Bug {
 	return []Bug{{
 		ID: "limit-change", Damages: true,
 		Signatures: []Signature{
-			{Name: stallFailures, Text: []string{`LIMITED: the replica on \w+ lacks old messages`},
+			{Name: stallFailures, Text: []string{`/LIMITED\b`}, Facts: []string{`lacks-old`},
 				Features: []string{`^limits$`}},
-			{Name: divergenceFailures, Text: []string{edited, removedElsewhere}},
+			{Name: divergenceFailures, Text: []string{edited}, Facts: removedElsewhere},
 			{Name: lossFailure,
 				Text: []string{replicatedStream, messageHistory + `edit of max_(msgs|bytes|age)` + laterInBrackets + `restart`}},
 			{Name: `model-allows-not-removed`,
-				Text: []string{edited + laterInBrackets + `restart`, `after ` + limit + `|expiry|` + cameBack}},
-			{Name: `model-allows-consumer-skipped`, Text: []string{edited + laterInBrackets + `restart`, `never delivered`}},
+				Text: []string{edited + laterInBrackets + `restart`}, Facts: []string{limit + `|expiry|` + cameBack}},
+			{Name: `model-allows-consumer-skipped`, Text: []string{edited + laterInBrackets + `restart`},
+				Facts: []string{`never-delivered`}},
 		},
 	}, {
 		ID: "transform-change", Damages: true,
 		Signatures: []Signature{
-			{Name: divergenceFailures, Text: []string{transformed, `has other messages`}},
+			{Name: divergenceFailures, Text: []string{transformed}, Facts: []string{`other-messages`}},
 			{Name: divergenceFailures,
-				Text: []string{transformed, replicatedStream + `(max_msgs_per_subject|allow_rollup|interest|workqueue|filtered)`,
-					removedElsewhere}},
-			{Name: `model-allows-content-changed`, Text: []string{transformed, `under the subject`}},
+				Text:  []string{transformed, replicatedStream + `(max_msgs_per_subject|allow_rollup|interest|workqueue|filtered)`},
+				Facts: removedElsewhere},
+			{Name: `model-allows-content-changed`, Text: []string{transformed}, Facts: []string{`subject`}},
 			{Name: `model-allows-(sequence-reused|wrong-state)`,
-				Text: []string{transformed, `different messages|of the subject`}},
+				Text: []string{transformed}, Facts: []string{`two-reads|subject-count`}},
 		},
 	}, {
 		ID: "delete-ahead", Damages: true,
 		Signatures: []Signature{
 			{Name: divergenceFailures,
-				Text: []string{replicatedStream + `deletion ahead` + laterInBrackets + `restart`, removedElsewhere}},
+				Text: []string{replicatedStream + `deletion ahead` + laterInBrackets + `restart`}, Facts: removedElsewhere},
 			{Name: lossFailure,
 				Text: []string{replicatedStream, messageHistory + `deletion ahead` + laterInBrackets + `restart`}},
 		},
@@ -65,9 +69,9 @@ func replayBugs() []Bug {
 		ID: "expired-replayed", Damages: true,
 		Signatures: []Signature{
 			{Name: `model-allows-not-removed`,
-				Text: []string{replicatedStream + `max_age` + laterInBrackets + `restart`, `expiry|` + cameBack}},
+				Text: []string{replicatedStream + `max_age` + laterInBrackets + `restart`}, Facts: []string{`expiry|` + cameBack}},
 			{Name: `model-allows-consumer-skipped`,
-				Text: []string{replicatedStream + `max_age` + laterInBrackets + `restart`, `has outlived its expiry`}},
+				Text: []string{replicatedStream + `max_age` + laterInBrackets + `restart`}, Facts: []string{`outlived-expiry`}},
 		},
 	}, {
 		ID: "scaled", Damages: true,
@@ -79,29 +83,30 @@ func replayBugs() []Bug {
 		ID: "purge-keep", Damages: true,
 		Signatures: []Signature{
 			{Name: divergenceFailures,
-				Text: []string{replicatedStream + `purge with keep` + laterInBrackets + `restart`, removedElsewhere}},
+				Text: []string{replicatedStream + `purge with keep` + laterInBrackets + `restart`}, Facts: removedElsewhere},
 			{Name: `model-allows-not-removed`,
-				Text: []string{replicatedStream + `purge with keep` + laterInBrackets + `restart`,
-					`after a purge with keep|` + cameBack}},
+				Text:  []string{replicatedStream + `purge with keep` + laterInBrackets + `restart`},
+				Facts: []string{`purge-keep|` + cameBack}},
 		},
 	}, {
 		ID: "sealed-purge",
 		Signatures: []Signature{
 			{Name: `model-allows-not-removed`,
-				Text: []string{replicatedStream + `edit of sealed` + laterInBrackets + `restart`, `after a purge`},
-				Logs: []string{`failed to purge stream "STREAM" .*: sealed stream`}},
+				Text:  []string{replicatedStream + `edit of sealed` + laterInBrackets + `restart`},
+				Facts: []string{`purge|purge-keep`},
+				Logs:  []string{`failed to purge stream "STREAM" .*: sealed stream`}},
 		},
 	}, {
 		ID: "interest-race", Damages: true,
 		Signatures: []Signature{
 			{Name: divergenceFailures,
-				Text: []string{replicatedStream + `interest` + laterInBrackets + `change of consumers`, removedElsewhere}},
-			{Name: divergenceFailures, Text: []string{replicatedStream + `edit of retention`, removedElsewhere}},
+				Text: []string{replicatedStream + `interest` + laterInBrackets + `change of consumers`}, Facts: removedElsewhere},
+			{Name: divergenceFailures, Text: []string{replicatedStream + `edit of retention`}, Facts: removedElsewhere},
 		},
 	}, {
 		ID: "interest-moved", Damages: true,
 		Signatures: []Signature{
-			{Name: divergenceFailures, Text: []string{`interest.* lacks`},
+			{Name: divergenceFailures, Text: []string{`interest`}, Facts: []string{`lacks-.*`},
 				Logs: []string{`All consumers not online for .*> STREAM'`}},
 		},
 	}}
@@ -118,26 +123,27 @@ func streamBugs() []Bug {
 	return []Bug{{
 		ID: "limit-forgotten", Damages: true,
 		Signatures: []Signature{
-			{Name: `model-allows-(not-removed|condition-ignored)`, Text: []string{`, file.*has room for it again`}},
+			{Name: `model-allows-(not-removed|condition-ignored)`, Text: []string{`, file`}, Facts: []string{`room-again`}},
 			{Name: divergenceFailures,
-				Text: []string{`, file` + laterInBrackets + `room under a limit` + laterInBrackets + `restart`, removedElsewhere}},
+				Text:  []string{`, file` + laterInBrackets + `room under a limit` + laterInBrackets + `restart`},
+				Facts: removedElsewhere},
 		},
 	}, {
 		ID: "deleted-twice", Membershipd: true,
 		Signatures: []Signature{
 			{Name: `model-allows-wrong-state`,
-				Text: []string{`, file` + laterInBrackets + `restart.*lists a deleted sequence twice`}},
+				Text: []string{`, file` + laterInBrackets + `restart`}, Facts: []string{`deleted-twice`}},
 		},
 	}, {
 		ID: "never-expires", Damages: true,
 		Signatures: []Signature{
-			{Name: divergenceFailures, Text: []string{restartWithTTLNever, `lacks old messages`}},
-			{Name: lossFailure, Text: []string{restartWithTTLNever, `with the TTL never`}},
+			{Name: divergenceFailures, Text: []string{restartWithTTLNever}, Facts: []string{`lacks-old`}},
+			{Name: lossFailure, Text: []string{restartWithTTLNever}, Facts: []string{`ttl-never`}},
 		},
 	}, {
 		ID: "schedule-crash",
 		Signatures: []Signature{
-			{Name: `model-allows-schedule-fired-twice`, Text: []string{`\[R1, file.* 2 times. A node crashed right after`}},
+			{Name: `model-allows-schedule-fired-twice`, Text: []string{`\[R1, file`}, Facts: []string{`twice`, `after-crash`}},
 		},
 	}, {
 		ID: "expected-id", Damages: true,
@@ -148,14 +154,14 @@ func streamBugs() []Bug {
 	}, {
 		ID: "expected-wildcard",
 		Signatures: []Signature{
-			{Name: `model-allows-condition-ignored`, Text: []string{replicatedStream + `.* its wildcard filter was at`}},
+			{Name: `model-allows-condition-ignored`, Text: []string{replicatedStream}, Facts: []string{`newer-on-wildcard`}},
 		},
 	}, {
 		ID: "mirror-start", Damages: true,
 		Signatures: []Signature{
 			{Name: stalled + `|` + divergenceFailures,
 				Logs: []string{`failed to apply delete range .*> STREAM': expected sequence does not match store`}},
-			{Name: divergenceFailures, Text: []string{mirror + `.* lacks the last`, `(has 0 messages.*){2}`}},
+			{Name: divergenceFailures, Text: []string{mirror}, Facts: []string{`lacks-last-empty`}},
 			{Name: `assertions-hold-assertion-failed`, Text: []string{`last sequence mismatch.*` + mirror}},
 		},
 	}, {
@@ -167,8 +173,8 @@ func streamBugs() []Bug {
 		ID: "mirror-shifted", Membershipd: true,
 		Signatures: []Signature{
 			{Name: `model-allows-copy-differs`,
-				Text: []string{`^Stream \w+ \[R1` + laterInBrackets + `discard_new` + laterInBrackets + `mirror`,
-					`has another message there`}},
+				Text:  []string{`^[^\[]*\[R1` + laterInBrackets + `discard_new` + laterInBrackets + `mirror`},
+				Facts: []string{`other-message`}},
 		},
 	}, {
 		ID: "emptied-store", Damages: true,
@@ -228,7 +234,7 @@ func streamBugs() []Bug {
 	}, {
 		ID: "restored-peer", Damages: true,
 		Signatures: []Signature{
-			{Name: stallFailures, Text: []string{replicatedStream + `restore.*a replica is missing`}},
+			{Name: stallFailures, Text: []string{replicatedStream + `restore`}, Facts: []string{`replica-missing`}},
 		},
 	}}
 }

@@ -91,23 +91,25 @@ func (g *group) reportViolation(code, format string, args ...any) {
 	}
 	text := fmt.Sprintf(format, args...)
 	g.unchecked = true
+	kind, kindText := g.kind()
 	g.monitor.violations = append(g.monitor.violations,
 		Violation{
-			Code: code,
-			Text: "In " + g.monitor.title(g.name) + ", " + text + ".",
-			Rule: "in " + g.kind() + ", " + text,
+			Code:  code,
+			Text:  "In " + g.monitor.title(g.name) + ", " + text + ".",
+			Rule:  "in " + kindText + ", " + text,
+			Group: kind,
 		})
 }
 
 // kind describes the group without its name: the meta group, a stream's group or a consumer's group.
-func (g *group) kind() string {
+func (g *group) kind() (id, text string) {
 	switch {
 	case g.name == MetaGroup:
-		return "the meta group"
+		return "meta-group", "the meta group"
 	case strings.HasPrefix(g.name, "C-"):
-		return "the group of a consumer"
+		return "consumer-group", "the group of a consumer"
 	}
-	return "the group of a stream"
+	return "stream-group", "the group of a stream"
 }
 
 // stopChecking stops checking a group for which Raft's assumptions no longer hold. Later calls to reportViolation have

@@ -96,8 +96,9 @@ func (g *group) state() string {
 	}
 	leaderlessTerms := highestTerm - min(highestTerm, g.newestTerm)
 	termsWithoutCommit := g.newestTerm - g.committed.Term
+	_, kind := g.kind() // a stored corpus has the hashes of these states
 	return fmt.Sprintf("%s: %d members, changing %t, %d terms without a leader, %d without a commit, "+
-		"%d deposed, %d diverged, %d catching up, %d forgetful", g.kind(), c.size, c.changeIndex > g.committed.Index,
+		"%d deposed, %d diverged, %d catching up, %d forgetful", kind, c.size, c.changeIndex > g.committed.Index,
 		min(many, leaderlessTerms), min(many, termsWithoutCommit), deposed, diverged, catchingUp,
 		(g.mayLackEntries() & c.members).size())
 }

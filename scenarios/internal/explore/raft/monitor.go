@@ -46,6 +46,8 @@ type Violation struct {
 	Code string
 	Text string // one sentence
 	Rule string // Text with the kind of group in place of the group's name
+	// Group is the kind of group: "meta-group", "stream-group" or "consumer-group". Stored findings have these values.
+	Group string
 }
 
 // A Monitor tracks all Raft groups of a topology. It must see all traffic from the nodes' first start.
