@@ -11,6 +11,7 @@ import (
 	"github.com/dustin/go-humanize/english"
 
 	"github.com/unibus/unibus/reports"
+	"github.com/unibus/unibus/reports/text"
 	"github.com/unibus/unibus/scenarios/explore"
 )
 
@@ -69,7 +70,7 @@ func abridged(lines []string, file string) []string {
 		return lines
 	}
 	return slices.Replace(lines, head, head+hidden,
-		fmt.Sprintf("         ... %d more steps; see %s for all of them", hidden, file))
+		text.Sprintf("         ... %d more {step|steps}; see %s for all of them", hidden, file))
 }
 
 // saveExample saves a finding without printing it. The summary at the end names the file.

@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/unibus/unibus/reports/history"
+	"github.com/unibus/unibus/reports/text"
 )
 
 // ACL compares what users could do with the access rules. An attempt is judged by the rules that
@@ -44,8 +45,10 @@ func (c ACL) judge(h *history.History) (judgement, error) {
 	if err != nil {
 		return judgement{}, err
 	}
-	leaked := newViolation(CodeForbidden, promiseAccess, "attempts were allowed although the rules forbid them")
-	blocked := newViolation(CodeWronglyRefused, promiseAccess, "attempts were refused although the rules allow them")
+	leaked := newViolation(CodeForbidden, promiseAccess,
+		"{attempt|attempts} {was|were} allowed although the rules forbid {it|them}")
+	blocked := newViolation(CodeWronglyRefused, promiseAccess,
+		"{attempt|attempts} {was|were} refused although the rules allow {it|them}")
 	var cases, allowed, unknown, uncertain, changes int
 	users, actions := map[string]bool{}, map[string]int{}
 	for op := range operations(h, "") {
@@ -92,8 +95,8 @@ func (c ACL) judge(h *history.History) (judgement, error) {
 			tooFew(CodeTooFewClients, len(users), c.MinUsers, "users were checked"),
 			tooFew(CodeTooFewEvents, changes, c.MinChanges, "changes were confirmed")),
 		passReason: fmt.Sprintf("The rules were followed in %s by %s: %d allowed, %d refused. "+
-			"The rules changed during %d more, and %d had no answer.%s", plural(cases, "attempt", "attempts"),
-			plural(len(users), "user", "users"), allowed, cases-allowed, uncertain, unknown, bound(cases)),
+			"The rules changed during %d more, and %d had no answer.%s", text.Count(cases, "{attempt|attempts}"),
+			text.Count(len(users), "{user|users}"), allowed, cases-allowed, uncertain, unknown, bound(cases)),
 	}
 	for _, a := range sortedKeys(actions) {
 		j.figures = append(j.figures, count("cases_"+a, actions[a]))
@@ -106,7 +109,8 @@ func (c ACL) judge(h *history.History) (judgement, error) {
 	if float64(total-cases) > cmp.Or(c.MaxUnsettled, defaultUnsettled)*float64(total) {
 		j.whyInconclusive = cmp.Or(j.whyInconclusive,
 			inconclusive(CodeUnsettled,
-				"%d of %d attempts cannot be checked: %d had no answer, and the rules changed during %d.", total-cases, total,
+				"%d of %d {attempt|attempts} cannot be checked: %d had no answer, and the rules changed during %d.", total-cases,
+				total,
 				unknown, uncertain))
 	}
 	return j, nil

@@ -5,6 +5,7 @@ import (
 	"math/rand/v2"
 
 	"github.com/unibus/unibus/reports/history"
+	"github.com/unibus/unibus/reports/text"
 )
 
 // Answers demands that every answer belongs to its request: no ack of another stream, no other
@@ -18,7 +19,7 @@ type Answers struct {
 func (Answers) Name() string { return "answers" }
 
 func (c Answers) judge(h *history.History) (judgement, error) {
-	wrong := newViolation(CodeWrongAnswer, promiseReply, "answers do not belong to their request")
+	wrong := newViolation(CodeWrongAnswer, promiseReply, "{answer|answers} {does|do} not belong to {its|their} request")
 	answered := 0
 	for op := range operations(h, "") {
 		if op.Outcome == history.OK {
@@ -33,7 +34,7 @@ func (c Answers) judge(h *history.History) (judgement, error) {
 		figures:         []Figure{count("answered", answered)},
 		violations:      []*violation{wrong},
 		whyInconclusive: tooFew(CodeTooFewOps, answered, max(c.MinOps, 1), "operations were answered"),
-		passReason:      fmt.Sprintf("All %d answers belong to their request.", answered),
+		passReason:      text.Sprintf("{The|All} %d {answer belongs to its|answers belong to their} request.", answered),
 	}, nil
 }
 

@@ -5,6 +5,7 @@ import (
 	"math/rand/v2"
 
 	"github.com/unibus/unibus/reports/history"
+	"github.com/unibus/unibus/reports/text"
 )
 
 // Appends judges conditional publishes (Nats-Expected-Last-Sequence, Nats-Expected-Last-Msg-Id). A
@@ -40,9 +41,9 @@ func (c Appends) judge(h *history.History) (judgement, error) {
 		return judgement{}, err
 	}
 	same := newViolation(CodeCASViolation, promiseExpect,
-		"acked publishes to %s had the same expectation as an earlier acked publish", c.Target)
+		"acked {publish|publishes} to %s had the same expectation as an earlier acked publish", c.Target)
 	ignored := newViolation(CodeExpectation, promiseExpect,
-		"messages were stored although %s did not end as they expected", c.Target)
+		"{message|messages} {was|were} stored although %s did not end as {it|they} expected", c.Target)
 	stored := map[string]uint64{}
 	for _, it := range rb.items {
 		stored[it.Value] = it.Seq
@@ -69,8 +70,9 @@ func (c Appends) judge(h *history.History) (judgement, error) {
 		}
 	}
 	j.violations = append(j.violations, same, ignored)
-	j.passReason = fmt.Sprintf(
-		"All %d messages of %s follow the message that they expected, and no two acked publishes expected the same.",
+	j.passReason = text.Sprintf(
+		"{The|All} %d {message|messages} of %s {follows|follow} the message that {it|they} expected, and no two acked "+
+			"publishes expected the same.",
 		max(len(rb.items), len(first)), c.Target)
 	return j, nil
 }

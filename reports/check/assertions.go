@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/unibus/unibus/reports/history"
+	"github.com/unibus/unibus/reports/text"
 )
 
 // KindAssertion is the kind of the events that Assertions judges: an assertion in the code of a
@@ -39,7 +40,7 @@ var aboutCommits = []string{"WAL truncate lost commits", "Truncate to earlier en
 func (Assertions) Name() string { return "assertions" }
 
 func (c Assertions) judge(h *history.History) (judgement, error) {
-	failed := newViolation(CodeAssertion, promiseAssert, "assertions in the server's code failed")
+	failed := newViolation(CodeAssertion, promiseAssert, "{assertion|assertions} in the server's code failed")
 	messages := map[string]bool{}
 	for i := range h.Events {
 		e := &h.Events[i]
@@ -57,7 +58,7 @@ func (c Assertions) judge(h *history.History) (judgement, error) {
 		violations:      []*violation{failed},
 		whyInconclusive: tooFew(CodeTooFewEvents, len(messages), 1, "assertions were evaluated"),
 		passReason: fmt.Sprintf("The servers evaluated %s, and none failed.",
-			plural(len(messages), "assertion", "assertions")),
+			text.Count(len(messages), "{assertion|assertions}")),
 	}, nil
 }
 

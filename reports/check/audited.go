@@ -1,12 +1,12 @@
 package check
 
 import (
-	"fmt"
 	"math/rand/v2"
 	"slices"
 	"strings"
 
 	"github.com/unibus/unibus/reports/history"
+	"github.com/unibus/unibus/reports/text"
 )
 
 // TargetAudit is the audit trail of the control plane. Item.Key is the target and the name of what
@@ -36,12 +36,14 @@ func (c Audited) judge(h *history.History) (judgement, error) {
 	if err != nil {
 		return judgement{}, err
 	}
-	missing := newViolation(CodeAckedMissing, promiseAudit, "confirmed changes of %s are not in the audit trail", c.Target)
+	missing := newViolation(CodeAckedMissing, promiseAudit,
+		"confirmed {change|changes} of %s {is|are} not in the audit trail", c.Target)
 	never := newViolation(CodeNeverSent, promiseAudit,
-		"records of the audit trail are about changes of %s that no client made", c.Target)
-	twice := newViolation(CodeDuplicated, promiseAudit, "changes of %s are in the audit trail twice", c.Target)
-	wrong := newViolation(CodeWrongValue, promiseAudit, "records of the audit trail name no author, or another kind of "+
-		"change")
+		"{record|records} of the audit trail {is|are} about changes of %s that no client made", c.Target)
+	twice := newViolation(CodeDuplicated, promiseAudit,
+		"{change|changes} of %s {is|are} in the audit trail twice", c.Target)
+	wrong := newViolation(CodeWrongValue, promiseAudit,
+		"{record|records} of the audit trail {names|name} no author, or another kind of change")
 	type change struct {
 		key      string
 		revision uint64
@@ -96,7 +98,8 @@ func (c Audited) judge(h *history.History) (judgement, error) {
 		violations: []*violation{missing, never, twice, wrong},
 		whyInconclusive: tooFew(CodeTooFewOps, len(confirmed), max(c.MinChanges, 1), "changes of %s were confirmed",
 			c.Target),
-		passReason: fmt.Sprintf("The audit trail has all %d confirmed changes of %s: each once, with its author.",
+		passReason: text.Sprintf("The audit trail has {the|all} %d confirmed {change|changes} of %s: each once, with its "+
+			"author.",
 			len(confirmed), c.Target),
 	}, nil
 }

@@ -7,6 +7,7 @@ import (
 
 	"github.com/unibus/unibus/reports/history"
 	"github.com/unibus/unibus/reports/internal/semantics"
+	"github.com/unibus/unibus/reports/text"
 )
 
 // Availability measures the longest time without an acked operation. The times before the first and
@@ -74,11 +75,11 @@ func (c Availability) judge(h *history.History) (judgement, error) {
 			count("failed", failed), count("unknown", unknown), secs("longest_gap_from_s", gap.From-w.From),
 			secs("window_s", w.length())},
 		whyInconclusive: tooFew(CodeTooFewAcked, len(acks), max(c.MinOK, 1), "operations were acked in the window"),
-		passReason: fmt.Sprintf("%d of %d operations were acked; the longest time without an ack was %.3f s.", len(acks),
-			tried, seconds(length)),
+		passReason: fmt.Sprintf("%s; the longest time without an ack was %.3f s.",
+			text.CountOf(len(acks), tried, "{operation|operations} {was|were} acked"), seconds(length)),
 	}
 	none := &violation{code: CodeUnavailable, promise: promiseAvail,
-		reason: fmt.Sprintf("None of %d operations in %.1f s was acked.", tried, seconds(w.length()))}
+		reason: text.Sprintf("None of %d {operation|operations} in %.1f s was acked.", tried, seconds(w.length()))}
 	long := &violation{code: CodeGapTooLong, promise: promiseAvail,
 		reason: fmt.Sprintf("No operation was acked for %.3f s, %g s are allowed.", seconds(length), c.MaxGapSeconds)}
 	if paused := gap.length() - length; paused > 0 {
@@ -97,7 +98,8 @@ func (c Availability) judge(h *history.History) (judgement, error) {
 	if c.MaxGapSeconds > 0 && length > nanos(c.MaxGapSeconds) {
 		delays := longGaps(acks, w, pauses, c.MaxGapSeconds)
 		if n := c.triedDuring(h, gap); n > 0 {
-			long.add(atTime(gap.From).withDelays(delays...), "no ack from %.3f s to %.3f s into the window, %d attempts",
+			long.add(atTime(gap.From).withDelays(delays...),
+				"no ack from %.3f s to %.3f s into the window, %d {attempt|attempts}",
 				seconds(gap.From-w.From), seconds(gap.To-w.From), n)
 		} else {
 			j.whyInconclusive = inconclusiveDelayed(delays, CodeWorkloadIdle,

@@ -5,6 +5,7 @@ import (
 	"math/rand/v2"
 
 	"github.com/unibus/unibus/reports/history"
+	"github.com/unibus/unibus/reports/text"
 )
 
 // CASSerialized looks for two acked conditional writes of one key that expected the same revision.
@@ -47,8 +48,9 @@ func (c CASSerialized) judge(h *history.History) (judgement, error) {
 		violations: []*violation{same},
 		whyInconclusive: tooFew(CodeTooFewAcked, same.total, max(c.MinAcked, 1), "conditional writes to %s were acked",
 			c.Target),
-		passReason: fmt.Sprintf("All %d acked conditional writes to %s of %s expected different revisions; %d were refused.",
-			same.total, plural(len(keys), "key", "keys"), c.Target, refused),
+		passReason: text.Sprintf("{The|All} %d acked conditional {write|writes} to %s of %s expected different revisions; "+
+			"%d {was|were} refused.",
+			same.total, text.Count(len(keys), "{key|keys}"), c.Target, refused),
 	}, nil
 }
 
@@ -56,7 +58,7 @@ func (c CASSerialized) judge(h *history.History) (judgement, error) {
 // one of them can have been right. Create expects revision 0.
 func sameExpectation(h *history.History, bucket string) *violation {
 	v := newViolation(CodeCASViolation, promiseCAS,
-		"acked conditional writes to %s expected the same revision as an earlier acked one", bucket)
+		"acked conditional {write|writes} to %s expected the same revision as an earlier acked one", bucket)
 	first := map[expectation]*history.Op{}
 	for op := range operations(h, bucket, history.Create, history.Update) {
 		if op.Outcome != history.OK {

@@ -10,6 +10,7 @@ import (
 	"github.com/unibus/unibus/reports/history"
 	"github.com/unibus/unibus/reports/internal/ledger"
 	"github.com/unibus/unibus/reports/internal/semantics"
+	"github.com/unibus/unibus/reports/text"
 )
 
 // This file implements the checker CatchUp, which finds messages that a mirror or source has skipped, duplicated or
@@ -63,7 +64,7 @@ func (c CatchUp) judge(h *history.History) (judgement, error) {
 				c.Target, orDash(origins)))
 	}
 	skipped, behind := judgeMissing(s, origins, copied)
-	holes := newViolation(CodeSequenceGap, promiseLog, "gaps were found in the sequences of %s", c.Target)
+	holes := newViolation(CodeSequenceGap, promiseLog, "{gap|gaps} {was|were} found in the sequences of %s", c.Target)
 	for seq, at := range s.Holes {
 		holes.add(atTime(at), "sequence %d is missing", seq)
 	}
@@ -76,7 +77,7 @@ func (c CatchUp) judge(h *history.History) (judgement, error) {
 	notCopied := newViolation(codeNotCopied, "", "")
 	notCopied.count = excused[ledger.NotCopied]
 	notCopied.reason = fmt.Sprintf("%s lacks %s of %s, which the origin may have removed before the copy caught up.",
-		c.Target, plural(notCopied.count, "message", "messages"), origins)
+		c.Target, text.Count(notCopied.count, "{message|messages}"), origins)
 	twice, afterCrash := judgeRecopies(s)
 	return judgement{
 		figures: slices.Concat([]Figure{count("copied", copied), count("items", len(s.ReadBackItems))},
@@ -86,7 +87,7 @@ func (c CatchUp) judge(h *history.History) (judgement, error) {
 		violations:      slices.Concat([]*violation{skipped}, judgeCopiedItems(s, twice), []*violation{behind, holes}),
 		whyInconclusive: whyInconclusive,
 		passReason: fmt.Sprintf("%s has caught up with %s: %s arrived, each once and in order, and %s.", c.Target, origins,
-			plural(copied, "message", "messages"), missingSummary),
+			text.Count(copied, "{message|messages}"), missingSummary),
 	}, nil
 }
 
@@ -94,10 +95,10 @@ func (c CatchUp) judge(h *history.History) (judgement, error) {
 // later message of the same link arrived. Otherwise the link is behind: it stopped before the
 // message.
 func judgeMissing(s *ledger.Stream, origins string, copied int) (skipped, behind *violation) {
-	skipped = newViolation(CodeSkipped, promiseCopy, "messages of %s are missing from its copy %s, which has later ones",
-		origins, s.Target)
+	skipped = newViolation(CodeSkipped, promiseCopy,
+		"{message|messages} of %s {is|are} missing from its copy %s, which has later ones", origins, s.Target)
 	behind = newViolation(CodeBehind, promiseCopy,
-		"messages of %s never arrived in its copy %s, which stopped before them",
+		"{message|messages} of %s never arrived in its copy %s, which stopped before {it|them}",
 		origins, s.Target)
 	// highest has the last position in the origin that arrived over each link.
 	highest := map[*ledger.Link]int{}
@@ -129,7 +130,8 @@ func judgeMissing(s *ledger.Stream, origins string, copied int) (skipped, behind
 // judgeRecopies reports messages that s copied, removed, and then copied again. After a crash this
 // is only a warning, because a node that lost its state may fetch such messages again.
 func judgeRecopies(s *ledger.Stream) (twice, afterCrash *violation) {
-	twice = newViolation(CodeDuplicated, promiseCopy, "messages were seen at two sequences of %s", s.Target)
+	twice = newViolation(CodeDuplicated, promiseCopy,
+		"{message|messages} {was|were} seen at two sequences of %s", s.Target)
 	afterCrash = newViolation(CodeDuplicated, "", "")
 	for _, r := range s.Recopies() {
 		v := twice
@@ -139,7 +141,7 @@ func judgeRecopies(s *ledger.Stream) (twice, afterCrash *violation) {
 		v.add(atTime(r.At), "%q was at sequence %d, and was copied again to %d", r.Value, r.FirstSeq, r.SecondSeq)
 	}
 	afterCrash.reason = fmt.Sprintf("%s seen at two sequences of %s. A node that loses its state may copy messages again "+
-		"that the stream has already removed.", plural(afterCrash.count, "message was", "messages were"), s.Target)
+		"that the stream has already removed.", text.Count(afterCrash.count, "{message was|messages were}"), s.Target)
 	return twice, afterCrash
 }
 
@@ -149,14 +151,14 @@ func judgeRecopies(s *ledger.Stream) (twice, afterCrash *violation) {
 // A message that no publish or origin explains was never sent. If only a second copy of it is unexplained, it is a
 // duplicate. A mirror must keep the origin's sequences, whereas a source must only keep their order.
 func judgeCopiedItems(s *ledger.Stream, twice *violation) []*violation {
-	unexplained := newViolation(CodeNeverSent, promiseCopy, "messages of %s are in no origin, or outside its filters",
-		s.Target)
+	unexplained := newViolation(CodeNeverSent, promiseCopy,
+		"{message|messages} of %s {is|are} in no origin, or outside its filters", s.Target)
 	wrongSubject := newViolation(CodeWrongSubject, promiseCopy,
-		"messages of %s do not have the subject that its configuration requires", s.Target)
-	reordered := newViolation(CodeReordered, promiseCopy, "messages of %s are in a different order than in their origin",
-		s.Target)
+		"{message|messages} of %s {does|do} not have the subject that its configuration requires", s.Target)
+	reordered := newViolation(CodeReordered, promiseCopy,
+		"{message|messages} of %s {is|are} in a different order than in {its|their} origin", s.Target)
 	wrongSequence := newViolation(CodeWrongSequence, promiseCopy,
-		"messages of %s have a different sequence than in their origin", s.Target)
+		"{message|messages} of %s {has|have} a different sequence than in {its|their} origin", s.Target)
 	at := atTime(s.ReadBack.At)
 	mirror := s.Configs.Always(semantics.Since(0), func(c *semantics.StreamConfig) bool { return c.Mirror != nil })
 	highest := map[*ledger.Link]int{}

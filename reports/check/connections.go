@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/unibus/unibus/reports/history"
+	"github.com/unibus/unibus/reports/text"
 )
 
 // Connections demands that clients keep their connections during a part of the run.
@@ -24,7 +25,7 @@ func (c Connections) judge(h *history.History) (judgement, error) {
 	if err != nil {
 		return judgement{}, err
 	}
-	ended := newViolation(CodeDisconnected, promiseKept, "client connections ended")
+	ended := newViolation(CodeDisconnected, promiseKept, "client {connection|connections} ended")
 	for _, x := range h.Conns {
 		if hasPrefix(x.Client, c.Clients) && !connected(x) && w.Has(x.At) {
 			ended.add(atTime(x.At), "%s lost its connection to %s %.3f s into the window (%s): %s", x.Client,
@@ -38,7 +39,7 @@ func (c Connections) judge(h *history.History) (judgement, error) {
 		whyInconclusive: tooFew(CodeTooFewClients, open, max(c.MinClients, 1),
 			"clients were connected when the window began"),
 		passReason: fmt.Sprintf("%s connected when the window began, and stayed connected for its %.1f s.",
-			plural(open, "client was", "clients were"), seconds(w.length())),
+			text.Count(open, "{client was|clients were}"), seconds(w.length())),
 	}, nil
 }
 

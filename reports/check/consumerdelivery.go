@@ -11,6 +11,7 @@ import (
 	"github.com/unibus/unibus/reports/history"
 	"github.com/unibus/unibus/reports/internal/ledger"
 	"github.com/unibus/unibus/reports/internal/semantics"
+	"github.com/unibus/unibus/reports/text"
 )
 
 // This file implements the checker ConsumerDelivery. The rules themselves are in package ledger, which derives from
@@ -87,7 +88,7 @@ func (c ConsumerDelivery) judge(h *history.History) (judgement, error) {
 	}
 	name := c.Target + "/" + c.Consumer
 	missing := newViolation(CodeNotDelivered, promiseConsumer,
-		"stored messages that match the filters of the consumer %s never reached it", name)
+		"stored {message|messages} that {matches|match} the filters of the consumer %s never reached it", name)
 	if consumer.Stream.App {
 		return judgeAckFloor(consumer, name), nil
 	}
@@ -112,7 +113,7 @@ func (c ConsumerDelivery) judge(h *history.History) (judgement, error) {
 		violations: slices.Concat([]*violation{judgeConsumerState(consumer, name), missing, abandoned},
 			judgeDeliveries(consumer, name), []*violation{lateRedelivery(consumer, name)}),
 		passReason: fmt.Sprintf("%s delivered %s: all that it had to deliver, and none outside its filters.", name,
-			plural(len(consumer.ByEntry), "message", "messages")),
+			text.Count(len(consumer.ByEntry), "{message|messages}")),
 	}
 	if excused > 0 {
 		j.passReason += fmt.Sprintf(
@@ -153,7 +154,7 @@ func lateRedelivery(c *ledger.Consumer, name string) *violation {
 // time.
 func judgeAckFloor(c *ledger.Consumer, name string) judgement {
 	skipped := newViolation(CodeNotDelivered, promiseConsumer,
-		"messages are below the ack floor of the consumer %s, although no reader acknowledged them", name)
+		"{message|messages} {is|are} below the ack floor of the consumer %s, although no reader acknowledged {it|them}", name)
 	for _, e := range c.Stream.Entries {
 		if c.Skipped(e) {
 			skipped.add(entryMoment(e), "%q (%s) was stored at sequence %d; %s", e.Value, e.Subject, e.Seq, presenceNote(e))
@@ -202,7 +203,7 @@ func judgeConsumerState(c *ledger.Consumer, name string) *violation {
 		return v
 	}
 	v.add(atTime(c.WaitedUntil), "%s has %s at the end", c.Stream.Target,
-		plural(len(c.Stream.Final.Consumers), "consumer", "consumers"))
+		text.Count(len(c.Stream.Final.Consumers), "{consumer|consumers}"))
 	return v
 }
 
@@ -232,13 +233,14 @@ func changedSettings(c *ledger.Consumer) []string {
 // not show exactly when the server sent a message, so a delivery is accepted if any configuration
 // between the publish and the arrival allows it.
 func judgeDeliveries(c *ledger.Consumer, name string) []*violation {
-	outside := newViolation(CodeOutsideFilter, promiseFilter, "deliveries of %s were outside its filters, or before its "+
-		"start", name)
-	differs := newViolation(CodeDelivDiffers, promiseFilter, "deliveries of %s differ from what was published", name)
-	tooOften := newViolation(CodeTooOften, promiseLimit, "deliveries of %s exceeded its max_deliver", name)
-	again := newViolation(CodeRedelivered, promiseConsumer, "messages were delivered by %s after their confirmed ack",
-		name)
-	early := newViolation(CodeTooEarly, promiseBackOff, "messages of %s were redelivered too early", name)
+	outside := newViolation(CodeOutsideFilter, promiseFilter,
+		"{delivery|deliveries} of %s {was|were} outside its filters, or before its start", name)
+	differs := newViolation(CodeDelivDiffers, promiseFilter,
+		"{delivery|deliveries} of %s {differs|differ} from what was published", name)
+	tooOften := newViolation(CodeTooOften, promiseLimit, "{delivery|deliveries} of %s exceeded its max_deliver", name)
+	again := newViolation(CodeRedelivered, promiseConsumer,
+		"{message|messages} {was|were} delivered by %s after {its|their} confirmed ack", name)
+	early := newViolation(CodeTooEarly, promiseBackOff, "{message|messages} of %s {was|were} redelivered too early", name)
 	for _, d := range c.Deliveries {
 		// A delivery that matches no entry gets an empty one, so all configurations since time 0 count.
 		e := cmp.Or(d.Entry, &ledger.Entry{})
@@ -256,13 +258,14 @@ func judgeDeliveries(c *ledger.Consumer, name string) []*violation {
 		case otherKey(e.Subject, subject): // both are recorded, and differ
 			differs.add(at, "%s got %q with the subject %s instead of %s", d.Client, d.Value, subject, e.Subject)
 		case d.Bytes > 0 && !c.Configs.Ever(during, func(cfg *semantics.ConsumerConfig) bool { return !cfg.HeadersOnly }):
-			differs.add(at, "%s got %d bytes of payload with sequence %d, despite headers_only", d.Client, d.Bytes, d.Seq)
+			differs.add(at, "%s got %d {byte|bytes} of payload with sequence %d, despite headers_only", d.Client, d.Bytes, d.Seq)
 		case !c.Configs.Ever(during, func(cfg *semantics.ConsumerConfig) bool {
 			return ledger.WithinMaxDeliver(cfg, d.Count)
 		}):
 			tooOften.add(at, "%s got sequence %d with a delivery count of %d", d.Client, d.Seq, d.Count)
 		case c.ArrivedTooOften(d):
-			tooOften.add(at, "%s got sequence %d once too often; the server counted %d deliveries", d.Client, d.Seq, d.Count)
+			tooOften.add(at, "%s got sequence %d once too often; the server counted %d {delivery|deliveries}", d.Client, d.Seq,
+				d.Count)
 		case c.AckedBefore(d):
 			again.add(at, "%s got sequence %d, which was sent after its ack was confirmed", d.Client, d.Seq)
 		case c.RedeliveredTooEarly(d):

@@ -2,10 +2,10 @@ package check
 
 import (
 	"cmp"
-	"fmt"
 	"slices"
 
 	"github.com/unibus/unibus/reports/history"
+	"github.com/unibus/unibus/reports/text"
 )
 
 // Consumers compares what consumers and watchers of one target received with its content at the
@@ -112,8 +112,9 @@ func (c Consumers) judge(h *history.History) (judgement, error) {
 		}
 	}
 	j.figures = append(j.figures, count("redelivered", a.redelivered))
-	j.passReason = fmt.Sprintf(
-		"%d deliveries (%v) from %s are complete and in order, and no message was redelivered after its ack was confirmed.",
+	j.passReason = text.Sprintf(
+		"%d {delivery|deliveries} (%v) from %s {is|are} complete and in order, and no message was redelivered after its "+
+			"ack was confirmed.",
 		total, kinds, c.Target)
 	return j, nil
 }
@@ -121,16 +122,19 @@ func (c Consumers) judge(h *history.History) (judgement, error) {
 func (c Consumers) arrivals(h *history.History, rb readback) *arrivals {
 	a := &arrivals{
 		Consumers: c, rb: rb, sent: map[string]sentValue{}, clients: map[string]map[string][]*history.Delivery{},
-		total:   map[string]int{},
-		skipped: newViolation(CodeSkipped, promiseConsumer, "messages of %s were skipped: later ones arrived", c.Target),
+		total: map[string]int{},
+		skipped: newViolation(CodeSkipped, promiseConsumer,
+			"{message|messages} of %s {was|were} skipped: later ones arrived", c.Target),
 		behind: newViolation(CodeBehind, promiseConsumer,
-			"messages of %s had not arrived when the consumers ended, nor had any later one", c.Target),
-		order: newViolation(CodeOutOfOrder, promiseConsumer, "deliveries from %s were out of order", c.Target),
-		differs: newViolation(CodeDelivDiffers, promiseLog, "deliveries differ from what %s holds at that sequence",
-			c.Target),
-		never: newViolation(CodeNeverSent, promiseLog, "deliveries from %s have a value that no client sent", c.Target),
+			"{message|messages} of %s had not arrived when the consumers ended, nor had any later one", c.Target),
+		order: newViolation(CodeOutOfOrder, promiseConsumer,
+			"{delivery|deliveries} from %s {was|were} out of order", c.Target),
+		differs: newViolation(CodeDelivDiffers, promiseLog,
+			"{delivery|deliveries} {differs|differ} from what %s holds at that sequence", c.Target),
+		never: newViolation(CodeNeverSent, promiseLog,
+			"{delivery|deliveries} from %s {has|have} a value that no client sent", c.Target),
 		subject: newViolation(CodeWrongSubject, promiseLog,
-			"deliveries from %s have another subject or key than the message was sent to", c.Target),
+			"{delivery|deliveries} from %s {has|have} another subject or key than the message was sent to", c.Target),
 		abandoned: notRedelivered(c.Target),
 	}
 	for op := range operations(h, c.Target, writes...) {
@@ -225,7 +229,7 @@ func messageOf(d *history.Delivery) consumerMessage { return consumerMessage{d.C
 func redelivered(h *history.History, target, promise string, rewinds ...string) (again *violation,
 	acks map[consumerMessage]*history.Delivery, late int) {
 	again = newViolation(CodeRedelivered, promise,
-		"messages of %s were delivered again after their ack had been confirmed", target)
+		"{message|messages} of %s {was|were} delivered again after {its|their} ack had been confirmed", target)
 	acks = map[consumerMessage]*history.Delivery{}
 	pulled := func(yield func(d *history.Delivery) bool) {
 		for i := range h.Deliveries {
@@ -258,7 +262,7 @@ func redelivered(h *history.History, target, promise string, rewinds ...string) 
 		case ack == nil || d.At <= ack.Acked:
 		case d.Asked > ack.Acked: // an answer to a later pull was sent later, however long it took
 			again.add(atTime(d.At), "%q (sequence %d) came to %s %.3f s after its ack by %s had been confirmed (the server "+
-				"counts %d deliveries)", d.Value, d.Seq, d.Client, seconds(d.At-ack.Acked), ack.Client, d.Count)
+				"counts %d {delivery|deliveries})", d.Value, d.Seq, d.Client, seconds(d.At-ack.Acked), ack.Client, d.Count)
 		default:
 			late++
 		}
@@ -356,7 +360,7 @@ func (a *arrivals) countSilent(h *history.History, kind string) (n int) {
 		n++
 		if missed := a.expected(kind, conns[client]); len(missed) > 0 {
 			a.skipped.add(atTime(conns[client].since),
-				"%s client %s, connected since %.3f s, received nothing: it missed %d messages from sequence %d to %d",
+				"%s client %s, connected since %.3f s, received nothing: it missed %d {message|messages} from sequence %d to %d",
 				kind, client, seconds(conns[client].since), len(missed), missed[0].Seq, missed[len(missed)-1].Seq)
 			a.skipped.count += len(missed) - 1
 		}

@@ -9,6 +9,7 @@ import (
 
 	"github.com/unibus/unibus/reports/history"
 	"github.com/unibus/unibus/reports/internal/controlapi"
+	"github.com/unibus/unibus/reports/text"
 )
 
 // TargetAPI is the target of [history.Admin] operations.
@@ -32,7 +33,7 @@ func (c ControlAPI) judge(h *history.History) (judgement, error) {
 	if err != nil {
 		return judgement{}, err
 	}
-	wrong := newViolation(CodeNotLinear, promiseAPI, "sets of records had calls that are not linearizable")
+	wrong := newViolation(CodeNotLinear, promiseAPI, "{set|sets} of records had calls that are not linearizable")
 	wrong.total = len(byPrefix)
 	var whyInconclusive error
 	outcomes := map[history.Outcome]int{}
@@ -55,8 +56,9 @@ func (c ControlAPI) judge(h *history.History) (judgement, error) {
 		figures: []Figure{count("calls", calls), count("refused", outcomes[history.Failed]),
 			count("unknown", outcomes[history.Unknown])},
 		violations: []*violation{wrong}, whyInconclusive: whyInconclusive,
-		passReason: fmt.Sprintf(
-			"A model of the API gives the same answers to all %d calls, %d refusals among them. %d changes had no answer.",
+		passReason: text.Sprintf(
+			"A model of the API gives the same answers to {the|all} %d {call|calls}, %d {refusal|refusals} among them. %d "+
+				"{change|changes} had no answer.",
 			calls, outcomes[history.Failed], outcomes[history.Unknown]),
 	}, nil
 }

@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/unibus/unibus/reports/history"
+	"github.com/unibus/unibus/reports/text"
 )
 
 // Converged judges the waits for convergence: all nodes ready, all replicas current, the same
@@ -35,10 +36,10 @@ func (c Converged) judge(h *history.History) (judgement, error) {
 	if c.Buckets < 0 { // plain nats-server
 		promise = promiseRecovery
 	}
-	failed := newViolation(CodeNotConverged, promise, "times the cluster did not converge")
-	under := newViolation(CodeUnderRepl, promise, "times a bucket had fewer than %d replicas", c.replicas())
-	differ := newViolation(CodeContentsDiffer, promise, "times the replicas differed")
-	slow := newViolation(CodeTooSlow, promise, "times it took longer than %g s", c.MaxSeconds)
+	failed := newViolation(CodeNotConverged, promise, "{time|times} the cluster did not converge")
+	under := newViolation(CodeUnderRepl, promise, "{time|times} a bucket had fewer than %d replicas", c.replicas())
+	differ := newViolation(CodeContentsDiffer, promise, "{time|times} the replicas differed")
+	slow := newViolation(CodeTooSlow, promise, "{time|times} it took longer than %g s", c.MaxSeconds)
 	var took []float64
 	n, bootstrap := 0, 0. // of the first start
 	for _, e := range h.Events {
@@ -95,7 +96,7 @@ func (c Converged) judge(h *history.History) (judgement, error) {
 		violations:      []*violation{under, failed, differ, slow},
 		whyInconclusive: tooFew(CodeTooFewEvents, n, max(c.Min, 1), "waits for convergence are in the record"),
 		passReason: fmt.Sprintf("The cluster converged %d of %s, in %.3f s (median), %.3f s at most.", n,
-			plural(n, "time", "times"), median(took), quantile(took, 1)),
+			text.Count(n, "{time|times}"), median(took), quantile(took, 1)),
 	}, nil
 }
 

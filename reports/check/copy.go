@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/unibus/unibus/reports/history"
+	"github.com/unibus/unibus/reports/text"
 )
 
 // StreamCopy compares a stream that mirrors another one, or sources several, with its origins. The
@@ -55,17 +56,16 @@ func (c StreamCopy) judge(h *history.History) (judgement, error) {
 		}
 	}
 
-	never := newViolation(CodeNeverSent, promiseCopy, "messages of %s are in no origin", c.Target)
-	subject := newViolation(CodeWrongSubject, promiseCopy, "messages of %s have a different subject than in their origin",
-		c.Target)
-	sequence := newViolation(CodeWrongSequence, promiseCopy, "messages of %s have a different sequence than in their "+
-		"origin",
-		c.Target)
-	twice := newViolation(CodeDuplicated, promiseCopy, "messages are in %s twice", c.Target)
-	order := newViolation(CodeReordered, promiseCopy, "messages of %s are in a different order than in their "+
-		"origin", c.Target)
-	skipped := newViolation(CodeSkipped, promiseCopy, "messages were skipped by %s", c.Target)
-	behind := newViolation(CodeBehind, promiseCopy, "messages have not arrived in %s yet", c.Target)
+	never := newViolation(CodeNeverSent, promiseCopy, "{message|messages} of %s {is|are} in no origin", c.Target)
+	subject := newViolation(CodeWrongSubject, promiseCopy,
+		"{message|messages} of %s {has|have} a different subject than in {its|their} origin", c.Target)
+	sequence := newViolation(CodeWrongSequence, promiseCopy,
+		"{message|messages} of %s {has|have} a different sequence than in {its|their} origin", c.Target)
+	twice := newViolation(CodeDuplicated, promiseCopy, "{message|messages} {is|are} in %s twice", c.Target)
+	order := newViolation(CodeReordered, promiseCopy,
+		"{message|messages} of %s {is|are} in a different order than in {its|their} origin", c.Target)
+	skipped := newViolation(CodeSkipped, promiseCopy, "{message|messages} {was|were} skipped by %s", c.Target)
+	behind := newViolation(CodeBehind, promiseCopy, "{message|messages} {has|have} not arrived in %s yet", c.Target)
 	at := atTime(rb.drain.At)
 	highest := map[string]uint64{} // by origin: the last sequence that the copy has
 	for _, it := range rb.items {
@@ -102,8 +102,8 @@ func (c StreamCopy) judge(h *history.History) (judgement, error) {
 	return judgement{
 		figures:    []Figure{count("messages", len(originals)), count("copied", len(rb.items))},
 		violations: []*violation{skipped, never, subject, twice, order, sequence, behind},
-		passReason: fmt.Sprintf("%s has all %d messages of %s: each once, and in the same order.", c.Target, len(originals),
-			strings.Join(c.Origins, " and ")),
+		passReason: text.Sprintf("%s has {the|all} %d {message|messages} of %s: each once, and in the same order.", c.Target,
+			len(originals), strings.Join(c.Origins, " and ")),
 	}, nil
 }
 

@@ -8,6 +8,7 @@ import (
 
 	"github.com/unibus/unibus/reports/history"
 	"github.com/unibus/unibus/reports/internal/semantics"
+	"github.com/unibus/unibus/reports/text"
 )
 
 // CoreDelivered demands that core messages reach their subscribers. NATS delivers them at most
@@ -47,7 +48,7 @@ func (c CoreDelivered) judge(h *history.History) (judgement, error) {
 	}
 	subscribers, sent := c.subscribers(h), c.accepted(h, w)
 	lost := newViolation(CodeSkipped, promiseCore,
-		"deliveries to connected subscribers did not happen, although a server had accepted the message")
+		"{delivery|deliveries} to connected subscribers did not happen, although a server had accepted the message")
 	for _, op := range sent {
 		for _, s := range subscribers {
 			if !c.mustReceive(s, op) {
@@ -67,7 +68,8 @@ func (c CoreDelivered) judge(h *history.History) (judgement, error) {
 			tooFew(CodeTooFewClients, receiving(subscribers), c.MinClients, "subscribers received anything"),
 			tooFew(CodeTooFewArrived, lost.total, max(c.MinPairs, 1),
 				"pairs of a message and a subscriber could be checked")),
-		passReason: fmt.Sprintf("All %d deliveries of %d accepted messages to connected subscribers happened.", lost.total,
+		passReason: text.Sprintf("{The|All} %d {delivery|deliveries} of %d accepted {message|messages} to connected "+
+			"subscribers happened.", lost.total,
 			len(sent)),
 	}, nil
 }

@@ -50,9 +50,9 @@ func (c CoreDelivered) steady(h *history.History, w Span, subscribers []*subscri
 
 // misdelivered finds messages that arrived twice or out of order.
 func (c CoreDelivered) misdelivered(h *history.History, w Span, subscribers []*subscriber) []*violation {
-	twice := newViolation(CodeTooOften, promiseCore, "core messages on %s arrived again", c.Target)
+	twice := newViolation(CodeTooOften, promiseCore, "core {message|messages} on %s arrived again", c.Target)
 	order := newViolation(CodeOutOfOrder, promiseCoreOrder,
-		"core messages on %s arrived after a later one of the same sender", c.Target)
+		"core {message|messages} on %s arrived after a later one of the same sender", c.Target)
 	type receipt struct {
 		corePath
 		value string

@@ -112,7 +112,8 @@ func (c Cost) judge(h *history.History) (judgement, error) {
 	if len(c.Limits) == 0 {
 		return judgement{}, inconclusive(CodeBadParams, "The claim has no limit.")
 	}
-	overLimit := newViolation(codeCostsMore, promiseCost, "measurements are above their limits")
+	overLimit := newViolation(codeCostsMore, promiseCost,
+		"{measurement|measurements} {is|are} above {its limit|their limits}")
 	overLimit.fix = "If you mean the increase, accept it with accept_costs in the policy of the gate."
 	j := judgement{violations: []*violation{overLimit},
 		passReason: fmt.Sprintf("All measurements (%d) are within their limits.", len(c.Limits))}

@@ -5,6 +5,7 @@ import (
 	"math/rand/v2"
 
 	"github.com/unibus/unibus/reports/history"
+	"github.com/unibus/unibus/reports/text"
 )
 
 // Deduplication demands that a publish which repeats a message id is recognized. It needs a
@@ -36,12 +37,13 @@ func (c Deduplication) judge(h *history.History) (judgement, error) {
 	if err != nil {
 		return judgement{}, err
 	}
-	twice := newViolation(CodeDuplicated, promiseDedup, "message ids were stored twice by %s within its window of %g s",
-		c.Target, seconds(dedupWindow))
+	twice := newViolation(CodeDuplicated, promiseDedup,
+		"message {id|ids} {was|were} stored twice by %s within its window of %g s", c.Target, seconds(dedupWindow))
 	missing := newViolation(CodeAckedMissing, promiseDedup,
-		"publishes were refused as duplicates of messages that are not in %s", c.Target)
+		"{publish|publishes} {was|were} refused as {a duplicate of a message that is|duplicates of messages that are} not "+
+			"in %s", c.Target)
 	wrong := newViolation(CodeWrongSequence, promiseDedup,
-		"publishes were refused as duplicates of another message of %s", c.Target)
+		"{publish|publishes} {was|were} refused as {a duplicate|duplicates} of another message of %s", c.Target)
 	ids := c.identities(h, rb)
 	beyond := 0
 	for _, id := range sortedKeys(ids) {
@@ -51,7 +53,8 @@ func (c Deduplication) judge(h *history.History) (judgement, error) {
 		case x.to-x.from >= dedupWindow:
 			beyond++
 		default:
-			twice.add(atTime(x.from), "%q is stored at sequences %d and %d; its %d attempts were made within %.3f s", id,
+			twice.add(atTime(x.from),
+				"%q is stored at sequences %d and %d; its %d {attempt|attempts} {was|were} made within %.3f s", id,
 				x.places[0], x.places[1], x.attempts, seconds(x.to-x.from))
 		}
 	}
@@ -86,8 +89,8 @@ func (c Deduplication) judge(h *history.History) (judgement, error) {
 		violations: []*violation{missing, twice, wrong},
 		whyInconclusive: tooFew(CodeTooFewTries, repeats, max(c.MinRepeats, 1), "publishes to %s retried an acked message",
 			c.Target),
-		passReason: fmt.Sprintf("%s retried an acked message, and %s has each of %d ids once.",
-			plural(repeats, "publish", "publishes"), c.Target, len(ids)),
+		passReason: text.Sprintf("%s retried an acked message, and %s has each of %d {id|ids} once.",
+			text.Count(repeats, "{publish|publishes}"), c.Target, len(ids)),
 	}, nil
 }
 

@@ -9,6 +9,7 @@ import (
 
 	"github.com/unibus/unibus/reports/history"
 	"github.com/unibus/unibus/reports/internal/semantics"
+	"github.com/unibus/unibus/reports/text"
 )
 
 // DeliveryTimes judges when the durable consumers of a stream deliver. A message without an answer
@@ -28,8 +29,9 @@ func (DeliveryTimes) Name() string { return "delivery-times" }
 
 func (c DeliveryTimes) judge(h *history.History) (judgement, error) {
 	early := newViolation(CodeTooEarly, promiseBackOff,
-		"messages of %s were delivered again before their backoff was over", c.Target)
-	paused := newViolation(CodePaused, promisePause, "messages of %s were delivered by a paused consumer", c.Target)
+		"{message|messages} of %s {was|were} delivered again before {its|their} backoff was over", c.Target)
+	paused := newViolation(CodePaused, promisePause,
+		"{message|messages} of %s {was|were} delivered by a paused consumer", c.Target)
 	pauses, err := c.pauses(h)
 	if err != nil {
 		return judgement{}, err
@@ -62,7 +64,7 @@ func (c DeliveryTimes) judge(h *history.History) (judgement, error) {
 		whyInconclusive: cmp.Or(tooFew(CodeTooFewArrived, delivered, 1, "messages of %s were delivered", c.Target),
 			tooFew(CodeTooFewEvents, len(pauses), c.MinPauses, "pauses of the consumers of %s were confirmed", c.Target)),
 		passReason: fmt.Sprintf("%s of %s came no earlier than the backoff allows, and no message was delivered during %s.",
-			plural(waits, "redelivery", "redeliveries"), c.Target, plural(len(pauses), "pause", "pauses")),
+			text.Count(waits, "{redelivery|redeliveries}"), c.Target, text.Count(len(pauses), "{pause|pauses}")),
 	}
 	if len(c.BackOffSeconds) > 0 && j.whyInconclusive == nil {
 		j.whyInconclusive = tooFew(CodeTooFewArrived, waits, 1, "messages of %s were redelivered after getting no ack",

@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/unibus/unibus/reports/history"
+	"github.com/unibus/unibus/reports/text"
 )
 
 // This file implements the checker Disruption, which tells from a run's history how much the clients noticed of a
@@ -85,7 +86,7 @@ func (c Disruption) judgeClients(h *history.History) (judgement, error) {
 	if err != nil {
 		return judgement{}, err
 	}
-	stranded := newViolation(CodeStranded, promiseMoved, "clients were not served again")
+	stranded := newViolation(CodeStranded, promiseMoved, "{client|clients} {was|were} not served again")
 	clients := ClientGaps{Clients: c.Clients}.Activity(h, window)
 	var longest Span
 	var slowest string
@@ -108,8 +109,8 @@ func (c Disruption) judgeClients(h *history.History) (judgement, error) {
 		violations:      []*violation{stranded},
 		whyInconclusive: tooFew(CodeTooFewOps, totalCalls, 1, "calls were made in the window"),
 		passReason: fmt.Sprintf("%d of %s failed, and %s ended. Of %s, %s waited longest: %.3f s.", failed.count,
-			plural(totalCalls, "call", "calls"), plural(ended.count, "connection", "connections"),
-			plural(len(clients), "client", "clients"), slowest, seconds(longest.length())),
+			text.Count(totalCalls, "{call|calls}"), text.Count(ended.count, "{connection|connections}"),
+			text.Count(len(clients), "{client|clients}"), slowest, seconds(longest.length())),
 		passWitnesses: failed.witnesses,
 	}
 	// A violation fails the claim only if it is listed in j.violations. Otherwise it just supplies figures.
@@ -129,7 +130,7 @@ func (c Disruption) judgeClients(h *history.History) (judgement, error) {
 }
 
 func (c Disruption) longWaits(h *history.History, clients []*ClientActivity, w Span) *violation {
-	long := newViolation(CodeGapTooLong, promiseMoved, "clients waited longer than %g s", c.MaxWaitSeconds)
+	long := newViolation(CodeGapTooLong, promiseMoved, "{client|clients} waited longer than %g s", c.MaxWaitSeconds)
 	for _, a := range clients {
 		if wait := longestWait(h, a, w); wait.length() > nanos(c.MaxWaitSeconds) {
 			long.add(atTime(wait.From).withDelays(overrunDelay(wait, c.MaxWaitSeconds)), "%s waited %.3f s", a.Client,
@@ -168,7 +169,7 @@ func (c Disruption) inScope(client string, at int64, w Span) bool {
 
 // failedCalls returns the calls in w that did not succeed, and one figure per distinct error.
 func (c Disruption) failedCalls(h *history.History, w Span) (failed *violation, byError []Figure) {
-	failed = newViolation(CodeUnavailable, promiseUndisturbed, "calls failed")
+	failed = newViolation(CodeUnavailable, promiseUndisturbed, "{call|calls} failed")
 	errs := map[string]int{}
 	for op := range operations(h, "") {
 		if !c.inScope(op.Client, op.Invoke, w) {
@@ -200,7 +201,7 @@ func (c Disruption) failedCalls(h *history.History, w Span) (failed *violation, 
 }
 
 func (c Disruption) disconnects(h *history.History, w Span) *violation {
-	ended := newViolation(CodeDisconnected, promiseKept, "client connections ended")
+	ended := newViolation(CodeDisconnected, promiseKept, "client {connection|connections} ended")
 	for _, x := range h.Conns {
 		if !connected(x) && c.inScope(x.Client, x.At, w) {
 			ended.add(atTime(x.At), "%s lost its connection to %s: %s", x.Client, orDash(x.Node), orDash(x.Err))

@@ -33,7 +33,7 @@ func (c Disruption) ackedPublishes(h *history.History, w Span) (ops []*history.O
 
 // overtaken reports the publishes that were stored after a later publish of the same client.
 func (c Disruption) overtaken(h *history.History, w Span) *violation {
-	v := newViolation(CodeReordered, promiseCallOrder, "acked publishes were overtaken by a later one")
+	v := newViolation(CodeReordered, promiseCallOrder, "acked {publish|publishes} {was|were} overtaken by a later one")
 	lowestLater := map[string]*history.Op{} // per client, the later publish with the lowest sequence
 	for _, op := range c.ackedPublishes(h, w) {
 		v.total++

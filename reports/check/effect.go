@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/unibus/unibus/reports/history"
+	"github.com/unibus/unibus/reports/text"
 )
 
 // Effect measures how long a confirmed change takes to be in effect at every node that confirmed
@@ -50,7 +51,7 @@ func (c Effect) judge(h *history.History) (judgement, error) {
 		return judgement{}, err
 	}
 	never := newViolation(CodeNeverInForce, promiseEffect,
-		"confirmed changes never took effect at a node that confirmed them")
+		"confirmed {change|changes} never took effect at a node that confirmed {it|them}")
 	slow := newViolation(CodeTooSlow, promiseEffect, "")
 	var after, least, whole []float64
 	var delays []delay
@@ -59,8 +60,8 @@ func (c Effect) judge(h *history.History) (judgement, error) {
 	for _, s := range samples {
 		op := s.change.op
 		if s.first == nil {
-			never.add(atOps(op), "%s %s, which %s confirmed, had no effect on %d attempts there", op.Target, op.Key, s.node,
-				s.tried)
+			never.add(atOps(op), "%s %s, which %s confirmed, had no effect on %d {attempt|attempts} there", op.Target, op.Key,
+				s.node, s.tried)
 			continue
 		}
 		nodes[s.node] = true
@@ -98,7 +99,7 @@ func (c Effect) judge(h *history.History) (judgement, error) {
 			tooFew(CodeTooFewNodes, len(nodes), max(c.MinNodes, 1), "nodes showed a change")),
 		passReason: fmt.Sprintf(
 			"In %s at %s, a confirmed change took effect within %.1f ms (median) and %.1f ms (99th percentile).",
-			plural(len(after), "sample", "samples"), plural(len(nodes), "node", "nodes"), 1e3*median(after), 1e3*p99),
+			text.Count(len(after), "{sample|samples}"), text.Count(len(nodes), "{node|nodes}"), 1e3*median(after), 1e3*p99),
 	}
 	if c.MaxP99 > 0 && p99 > c.MaxP99 {
 		j.whyInconclusive = cmp.Or(j.whyInconclusive,

@@ -11,6 +11,7 @@ import (
 
 	"github.com/unibus/unibus/reports/history"
 	"github.com/unibus/unibus/reports/internal/semantics"
+	"github.com/unibus/unibus/reports/text"
 )
 
 // StopLimit is how long a server may take to exit after SIGTERM.
@@ -173,7 +174,7 @@ func (c Exits) judge(h *history.History) (judgement, error) {
 	j := judgement{
 		figures: []Figure{count("exits", exits), count("nodes", len(watched))},
 		passReason: fmt.Sprintf("No server exited unexpectedly. The test itself caused %s on %s.",
-			plural(exits, "exit", "exits"), strings.Join(watched, ", ")),
+			text.Count(exits, "{exit|exits}"), strings.Join(watched, ", ")),
 	}
 	causes, byMachine := c.classify(h)
 	for _, code := range exitCodes {

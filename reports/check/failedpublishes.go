@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/unibus/unibus/reports/history"
+	"github.com/unibus/unibus/reports/text"
 )
 
 // This file implements the checker FailedPublishes, which measures how many publishes a fault made fail, and can
@@ -55,13 +56,15 @@ func (c FailedPublishes) judge(h *history.History) (judgement, error) {
 		}
 	}
 	j := judgement{figures: []Figure{count("failed", failed.count), count("attempts", attempts),
-		count("never_acked", neverAcked)}, passReason: fmt.Sprintf("All %d publishes were acknowledged.", attempts)}
+		count("never_acked", neverAcked)},
+		passReason: text.Sprintf("{The|All} %d {publish|publishes} {was|were} acknowledged.", attempts)}
 	for _, why := range sortedKeys(byError) {
 		j.figures = append(j.figures, count(errorFigurePrefix+why, byError[why]))
 	}
 	if failed.count > 0 {
 		j.passWitnesses = failed.witnesses
-		j.passReason = fmt.Sprintf("%d of %d publishes failed (%s); %d messages got no ack in any attempt.",
+		j.passReason = text.Sprintf("%d of %d {publish|publishes} failed (%s); %d {message|messages} got no ack in any "+
+			"attempt.",
 			failed.count, attempts, formatErrorCounts(j.figures), neverAcked)
 	}
 	if c.Max != nil && failed.count > *c.Max {

@@ -52,10 +52,11 @@ func (Faults) Name() string { return "faults" }
 func (c Faults) judge(h *history.History) (judgement, error) {
 	all := faultRuns(h)
 	runs := slices.DeleteFunc(slices.Clone(all), func(f *faultRun) bool { return !hasPrefix(f.name, c.Names) })
-	before := newViolation(CodeWasThere, promiseFault, "faults were active before they were injected")
-	absent := newViolation(CodeNotInForce, promiseFault, "faults did not take effect")
-	heal := newViolation(CodeNotHealed, promiseFault, "faults were still active after healing")
-	others := newViolation(CodeOthersAffected, promiseFault, "faults affected another node")
+	before := newViolation(CodeWasThere, promiseFault,
+		"{fault|faults} {was|were} active before {it was|they were} injected")
+	absent := newViolation(CodeNotInForce, promiseFault, "{fault|faults} did not take effect")
+	heal := newViolation(CodeNotHealed, promiseFault, "{fault|faults} {was|were} still active after healing")
+	others := newViolation(CodeOthersAffected, promiseFault, "{fault|faults} affected another node")
 	var unprobed error
 	for _, f := range runs {
 		if c.Noop && !f.noop {

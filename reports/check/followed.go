@@ -2,11 +2,11 @@ package check
 
 import (
 	"cmp"
-	"fmt"
 	"math"
 	"slices"
 
 	"github.com/unibus/unibus/reports/history"
+	"github.com/unibus/unibus/reports/text"
 )
 
 // This file implements the checker Followed. It compares the deliveries in a run's history with the
@@ -49,7 +49,8 @@ func (c Followed) judge(h *history.History) (judgement, error) {
 		return judgement{}, err
 	}
 	outside := newViolation(CodeOutsideFilter, promiseFilter,
-		"deliveries from %s were outside the filters of their ordered consumer, or before its start", c.Target)
+		"{delivery|deliveries} from %s {was|were} outside the filters of {its|their} ordered consumer, or before its start",
+		c.Target)
 	rb.items = c.expectedItems(h, rb)
 	// Borrow the check of order and completeness from Consumers. arrived collects its violations:
 	// differs (another value or subject), skipped (missing before a later delivery), order, and
@@ -86,7 +87,7 @@ func (c Followed) judge(h *history.History) (judgement, error) {
 	required, _ := sel.expectationsFor(unknownClient, items)
 	if silent := c.MinClients - len(clients); silent > 0 && len(required) > 0 {
 		arrived.behind.add(atTime(rb.drain.At), "%s received no message, although the stream holds %s",
-			plural(silent, "ordered client", "ordered clients"), plural(len(required), "message", "messages"))
+			text.Count(silent, "{ordered client|ordered clients}"), text.Count(len(required), "{message|messages}"))
 	}
 	whyInconclusive := tooFew(CodeTooFewClients, len(clients), c.MinClients, "ordered clients received anything from %s",
 		c.Target)
@@ -98,11 +99,13 @@ func (c Followed) judge(h *history.History) (judgement, error) {
 		figures:         []Figure{count("items", len(rb.items)), count("clients", len(clients)), count("deliveries", total)},
 		violations:      []*violation{arrived.differs, outside, arrived.skipped, arrived.order, arrived.behind},
 		whyInconclusive: whyInconclusive,
-		passReason: fmt.Sprintf("%d deliveries from %s are in order, and include the %s that it still has.", total, c.Target,
-			plural(len(rb.items), "message", "messages")),
+		passReason: text.Sprintf("%d {delivery|deliveries} from %s {is|are} in order, and {includes|include} the %s that "+
+			"it still has.", total, c.Target,
+			text.Count(len(rb.items), "{message|messages}")),
 	}
 	if c.Config != "" {
-		j.passReason = fmt.Sprintf("%d deliveries from %s are in order, and match the consumers' filters and start position.",
+		j.passReason = text.Sprintf("%d {delivery|deliveries} from %s {is|are} in order, and {matches|match} the "+
+			"consumers' filters and start position.",
 			total, c.Target)
 	}
 	return j, nil

@@ -8,6 +8,7 @@ import (
 
 	"github.com/unibus/unibus/reports/history"
 	"github.com/unibus/unibus/reports/internal/semantics"
+	"github.com/unibus/unibus/reports/text"
 )
 
 // ClientGaps measures the longest time that each client went without success: an operation with
@@ -48,8 +49,9 @@ func (c ClientGaps) judge(h *history.History) (judgement, error) {
 	}
 	end := nanos(c.endSeconds())
 	stranded := newViolation(CodeStranded, promiseMoved,
-		"clients were stranded: they had no success in the last %g s, or their connection closed", seconds(end))
-	long := newViolation(CodeGapTooLong, promiseMoved, "clients had no successful operation for longer than %g s",
+		"{client|clients} {was|were} stranded: {it|they} had no success in the last %g s, or {its|their} connection closed",
+		seconds(end))
+	long := newViolation(CodeGapTooLong, promiseMoved, "{client|clients} had no successful operation for longer than %g s",
 		c.MaxGapSeconds)
 	clients, pauses := c.Activity(h, w), semantics.Pauses(h)
 	stranded.total, long.total = len(clients), len(clients)
@@ -82,7 +84,7 @@ func (c ClientGaps) judge(h *history.History) (judgement, error) {
 		violations:      []*violation{stranded, long},
 		whyInconclusive: tooFew(CodeTooFewClients, len(clients), max(c.MinClients, 1), "clients were active in the window"),
 		passReason: fmt.Sprintf("%s served until the end; the longest time without success was %.3f s.",
-			plural(len(clients), "client was", "clients were"), seconds(longest)),
+			text.Count(len(clients), "{client was|clients were}"), seconds(longest)),
 	}, nil
 }
 

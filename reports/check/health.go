@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/unibus/unibus/reports/history"
+	"github.com/unibus/unibus/reports/text"
 )
 
 // HealthCheck judges what nodes answer on one health endpoint.
@@ -64,12 +65,13 @@ func (c HealthCheck) judge(h *history.History) (judgement, error) {
 	if graced.length() <= 0 {
 		return judgement{}, inconclusive(CodeNoMark, "The window is shorter than the grace of %g s.", c.GraceSeconds)
 	}
-	wrong := newViolation(c.code(), promiseLive, "answers on the %s endpoint were wrong (want %s)", c.Probe, c.Want)
+	wrong := newViolation(c.code(), promiseLive,
+		"{answer|answers} on the %s endpoint {was|were} wrong (want %s)", c.Probe, c.Want)
 	if wrong.code == CodeReadyNoQuorum {
 		wrong.promise = promiseHealth
 	}
-	reason := newViolation(CodeNoReason, promiseHealth, "nodes did not give any of the reasons %q on the %s endpoint",
-		c.ReasonContains, c.Probe)
+	reason := newViolation(CodeNoReason, promiseHealth,
+		"{node|nodes} did not give any of the reasons %q on the %s endpoint", c.ReasonContains, c.Probe)
 	j := judgement{violations: []*violation{wrong, reason}}
 	for _, node := range c.Nodes {
 		samples := c.samples(h, node, w)
@@ -87,7 +89,7 @@ func (c HealthCheck) judge(h *history.History) (judgement, error) {
 		if need := cmp.Or(c.MinHz, 1) * enoughHz; hz < need || len(samples) == 0 {
 			j.whyInconclusive = cmp.Or(j.whyInconclusive,
 				inconclusiveDelayed([]delay{shortfallDelay(graced, 1-hz/need)}, CodeTooFewSamples,
-					"%s was polled %d times in %.1f s (%.2f Hz), at least %.2f Hz are needed.", node, len(samples),
+					"%s was polled %d {time|times} in %.1f s (%.2f Hz), at least %.2f Hz are needed.", node, len(samples),
 					seconds(graced.length()), hz, need))
 		}
 		if len(samples) > 0 {
@@ -97,8 +99,8 @@ func (c HealthCheck) judge(h *history.History) (judgement, error) {
 	}
 	j.figures = append([]Figure{count("samples", wrong.total), count("nodes", len(c.Nodes)),
 		secs("window_s", graced.length())}, j.figures...)
-	j.passReason = fmt.Sprintf("All %d answers of %s on the %s endpoint in %.1f s were right (%s).", wrong.total,
-		strings.Join(c.Nodes, ", "), c.Probe, seconds(graced.length()), c.Want)
+	j.passReason = text.Sprintf("{The|All} %d {answer|answers} of %s on the %s endpoint in %.1f s {was|were} right (%s).",
+		wrong.total, strings.Join(c.Nodes, ", "), c.Probe, seconds(graced.length()), c.Want)
 	return j, nil
 }
 
@@ -179,7 +181,8 @@ func (c HealthCheck) judgeReasons(samples []history.Health, missing *violation) 
 	}
 	if len(c.ReasonContains) > 0 && !lastNamed && (refused == 0 || float64(named) < enoughReasons*float64(refused)) {
 		last := samples[len(samples)-1]
-		missing.add(atTime(last.At), "%s gave an expected reason in %d of %d refusals; its last answer was %d: %s", last.Node,
+		missing.add(atTime(last.At),
+			"%s gave an expected reason in %d of %d {refusal|refusals}; its last answer was %d: %s", last.Node,
 			named, refused, last.Code, orDash(last.Reason))
 	}
 }

@@ -9,6 +9,7 @@ import (
 
 	"github.com/unibus/unibus/reports/history"
 	jsmodel "github.com/unibus/unibus/reports/internal/model"
+	"github.com/unibus/unibus/reports/text"
 )
 
 // This file adapts the JetStream model (package model) to the Checker interface, which runs it on a recorded history.
@@ -61,7 +62,7 @@ func (c JetStream) judge(h *history.History) (judgement, error) {
 	j.figures = []Figure{count("checks", checks), count("rules", len(report.Examined))}
 	j.whyInconclusive = tooFew(CodeTooFewOps, checks, 1, "responses could be checked")
 	j.passReason = fmt.Sprintf("Everything that the clients saw is valid JetStream behaviour: %s of %d of the %d rules.",
-		plural(checks, "check", "checks"), len(report.Examined), len(jsmodel.Rules()))
+		text.Count(checks, "{check|checks}"), len(report.Examined), len(jsmodel.Rules()))
 	for _, unchecked := range slices.Compact(report.NotExamined) {
 		j.passReason += " Not examined: " + unchecked
 	}

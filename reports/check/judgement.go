@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/unibus/unibus/reports/history"
+	"github.com/unibus/unibus/reports/text"
 )
 
 // A judgement is what a checker found in a history, before it becomes a [Result].
@@ -120,13 +121,13 @@ func tooFew(code string, have, need int, what string, args ...any) error {
 		return nil
 	}
 	return &insufficient{code: code, missingShare: 1 - float64(have)/float64(need),
-		reason: fmt.Sprintf("Too few %s: %d, and the claim needs at least %d.", fmt.Sprintf(what, args...), have, need)}
+		reason: fmt.Sprintf("Too few %s: %d, and the claim needs at least %d.", text.Sprintf(what, args...), have, need)}
 }
 
 // violation is one way to break a promise, with the number of times that it occurred.
 type violation struct {
 	code, promise string
-	what          string // what occurred, after its count: "messages of ORDERS are stored twice"
+	what          string // what occurred, after its count: "{message|messages} of ORDERS {is|are} stored twice"
 	count         int
 	total         int    // as in "3 of 100 messages"; 0 where the sentence needs none
 	reason        string // replaces the sentence made of these
@@ -146,9 +147,9 @@ func (v *violation) sentence() string {
 	case v.reason != "":
 		return v.reason
 	case v.total > 0:
-		return fmt.Sprintf("%d of %d %s.", v.count, v.total, v.what)
+		return text.CountOf(v.count, v.total, v.what) + "."
 	}
-	return fmt.Sprintf("%d %s.", v.count, v.what)
+	return text.Count(v.count, v.what) + "."
 }
 
 // add counts a violation. It formats only the witnesses that reports show: a badly broken history has
@@ -159,7 +160,7 @@ func (v *violation) add(at moment, witness string, args ...any) {
 		v.delayedCount, v.delays = v.delayedCount+1, append(v.delays, at.delays...)
 	}
 	if len(v.witnesses) < MaxWitnesses {
-		v.witnesses = append(v.witnesses, Witness{Text: fmt.Sprintf(witness, args...), At: at.time, Ops: at.ops,
+		v.witnesses = append(v.witnesses, Witness{Text: text.Sprintf(witness, args...), At: at.time, Ops: at.ops,
 			About: at.fields})
 	} else {
 		v.furtherTimes = append(v.furtherTimes, at.time)
@@ -193,14 +194,6 @@ func secs(name string, ns int64) Figure    { return Figure{Name: name, Value: se
 func inSecs(name string, s float64) Figure { return Figure{Name: name, Value: round(s), Unit: "s"} }
 func inMillis(name string, ms float64) Figure {
 	return Figure{Name: name, Value: round(ms), Unit: "ms"}
-}
-
-// plural returns n with the words that suit it, such as "1 stream" or "2 streams".
-func plural(n int, one, many string) string {
-	if n == 1 {
-		return "1 " + one
-	}
-	return fmt.Sprintf("%d %s", n, many)
 }
 
 // seconds converts ns, to the microsecond.

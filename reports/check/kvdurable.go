@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/unibus/unibus/reports/history"
+	"github.com/unibus/unibus/reports/text"
 )
 
 // reservedKeys are prefixes of keys that unibus itself writes into its settings bucket.
@@ -56,13 +57,16 @@ func (c KVDurable) judge(h *history.History) (judgement, error) {
 	}
 	b := &bucketState{
 		keys: map[string]*keyWrites{}, byRev: map[uint64]*history.Op{},
-		missing: newViolation(CodeAckedMissing, promiseAck, "keys of %s lost acked writes", c.Target),
-		wrong:   newViolation(CodeWrongValue, promiseLog, "keys of %s hold a value other than the acked value", c.Target),
-		never:   newViolation(CodeNeverSent, promiseLog, "keys of %s hold a value that was never sent", c.Target),
-		failed: newViolation(CodeFailedPresent, promiseOutcome, "keys of %s hold a write that had certainly failed",
-			c.Target),
+		missing: newViolation(CodeAckedMissing, promiseAck, "{key|keys} of %s lost acked writes", c.Target),
+		wrong: newViolation(CodeWrongValue, promiseLog,
+			"{key|keys} of %s {holds|hold} a value other than the acked value", c.Target),
+		never: newViolation(CodeNeverSent, promiseLog,
+			"{key|keys} of %s {holds|hold} a value that was never sent", c.Target),
+		failed: newViolation(CodeFailedPresent, promiseOutcome,
+			"{key|keys} of %s {holds|hold} a write that had certainly failed", c.Target),
 		forgotten: newViolation(CodeHistoryLost, promiseHistory,
-			"acked revisions are missing from %s, which keeps %d revisions of each key", c.Target, c.History),
+			"acked {revision|revisions} {is|are} missing from %s, which keeps %s of each key", c.Target, text.Count(c.History,
+				"{revision|revisions}")),
 	}
 	if err := b.enter(h, c.Target, rb); err != nil {
 		return judgement{}, err
@@ -94,9 +98,9 @@ func (c KVDurable) judge(h *history.History) (judgement, error) {
 			count("keys", len(b.keys)), count("items", len(rb.items))},
 		violations:      []*violation{b.missing, b.wrong, b.never, b.failed, b.forgotten},
 		whyInconclusive: tooFew(CodeTooFewKeys, withAck, max(c.MinKeys, 1), "keys of %s had an acked write", c.Target),
-		passReason: fmt.Sprintf(
-			"Every key of %s with an acked write holds the last acked value or a later one (%s, %d of %d writes acked).",
-			c.Target, plural(withAck, "key", "keys"), acked, b.writes),
+		passReason: text.Sprintf(
+			"Every key of %s with an acked write holds the last acked value or a later one (%s, %d of %d {write|writes} acked).",
+			c.Target, text.Count(withAck, "{key|keys}"), acked, b.writes),
 	}, nil
 }
 
@@ -181,7 +185,7 @@ func (b *bucketState) judgeHistory(k *keyWrites, items []history.Item, keeps int
 	for _, op := range k.acked {
 		i, ok := slices.BinarySearch(revs, op.Seq)
 		if newer := len(revs) - i; !ok && op != k.last && newer < keeps {
-			b.forgotten.add(atOps(op), "revision %d of key %q is missing, and the bucket has only %d newer ones", op.Seq,
+			b.forgotten.add(atOps(op), "revision %d of key %q is missing, and the bucket has only %d newer {one|ones}", op.Seq,
 				op.Key, newer)
 		}
 	}

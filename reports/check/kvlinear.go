@@ -2,10 +2,10 @@ package check
 
 import (
 	"cmp"
-	"fmt"
 	"slices"
 
 	"github.com/unibus/unibus/reports/history"
+	"github.com/unibus/unibus/reports/text"
 )
 
 // KVLinearizable searches, key by key, for an order of the operations that a register with
@@ -86,11 +86,13 @@ func (c KVLinearizable) judge(h *history.History) (judgement, error) {
 		count("floating", s.floating), count("longest_key", s.longest))
 	if s.timeout != "" {
 		j.whyInconclusive = inconclusive(CodeSearchTimeout,
-			"The linearizability check timed out at key %q after %g s: %d operations, %d of them could take effect at any time.",
+			"The linearizability check timed out at key %q after %g s: %d {operation|operations}, %d of them could take "+
+				"effect at any time.",
 			s.timeout, timeout, s.longest, s.floating)
 	}
-	j.passReason = fmt.Sprintf("%d operations on %s of %s are linearizable. Of the writes with an unknown outcome %d "+
-		"took effect and %d were never seen.", b.ok, plural(len(b.keys), "key", "keys"), c.Target, s.settled, s.leftOut)
+	j.passReason = text.Sprintf("%d {operation|operations} on %s of %s {is|are} linearizable. Of the writes with an "+
+		"unknown outcome %d took effect and %d were never seen.", b.ok, text.Count(len(b.keys), "{key|keys}"), c.Target,
+		s.settled, s.leftOut)
 	return j, nil
 }
 
@@ -218,7 +220,7 @@ func (b *bucket) findUnknownWrites(h *history.History, target string) {
 // and no other write could have changed it.
 func (b *bucket) refused() *violation {
 	v := newViolation(CodeCASRefused, promiseCAS,
-		"compare-and-sets were refused although they expected the latest revision")
+		"{compare-and-set|compare-and-sets} {was|were} refused although {it|they} expected the latest revision")
 	for _, op := range b.conflicts {
 		k := b.keys[op.Key]
 		if op.Kind == history.Create && k == nil || k != nil && k.mustAccept(op) {
@@ -252,7 +254,7 @@ func (k *register) mustAccept(op *history.Op) bool {
 
 // reused finds acked writes that have the same revision.
 func (b *bucket) reused() *violation {
-	v := newViolation(CodeRevReused, promiseLog, "acked writes have the revision of another acked write")
+	v := newViolation(CodeRevReused, promiseLog, "acked {write|writes} {has|have} the revision of another acked write")
 	by := map[uint64]*history.Op{}
 	for _, op := range b.all {
 		old := by[op.Seq]
@@ -270,7 +272,7 @@ func (b *bucket) reused() *violation {
 // A bucket is one log, so this holds across keys.
 func (b *bucket) order() *violation {
 	v := newViolation(CodeRevOrder, promiseKV,
-		"acked writes got a lower revision than a write that had been acked before they were sent")
+		"acked {write|writes} got a lower revision than a write that had been acked before {it was|they were} sent")
 	acked, sent := slices.Clone(b.all), slices.Clone(b.all)
 	slices.SortStableFunc(acked, func(x, y *history.Op) int { return cmp.Compare(x.Complete, y.Complete) })
 	slices.SortStableFunc(sent, func(x, y *history.Op) int { return cmp.Compare(x.Invoke, y.Invoke) })

@@ -16,7 +16,7 @@ type searched struct {
 
 func (b *bucket) search(budget int64) searched {
 	s := searched{bad: newViolation(CodeNotLinear, promiseKV,
-		"keys had operations that are not linearizable")}
+		"{key|keys} had operations that are not linearizable")}
 	s.bad.total = len(b.keys)
 	deadline := time.Now().Add(time.Duration(budget))
 	for _, key := range sortedKeys(b.keys) {

@@ -39,8 +39,8 @@ func (c Latency) judge(h *history.History) (judgement, error) {
 	if err != nil {
 		return judgement{}, err
 	}
-	slow := newViolation(CodeTooSlow, promiseAvail, "kinds of operation became slower than %g times", c.MaxRatio)
-	failed := newViolation(CodeOpsFailed, promiseAvail, "operations in the loaded part failed")
+	slow := newViolation(CodeTooSlow, promiseAvail, "{kind|kinds} of operation became slower than %g times", c.MaxRatio)
+	failed := newViolation(CodeOpsFailed, promiseAvail, "{operation|operations} in the loaded part failed")
 	j := judgement{violations: []*violation{failed, slow}}
 	worst := 0.0
 	for _, kind := range c.Kinds {

@@ -116,9 +116,10 @@ func (c Measured) judge(h *history.History) (judgement, error) {
 	if len(c.Names) == 0 || len(c.Needs)+len(c.Bounds)+len(c.Same)+len(c.Differ) == 0 {
 		return judgement{}, inconclusive(CodeBadParams, "The claim names no measurement, or no bound.")
 	}
-	beyond := newViolation(CodeOutOfBounds, promiseMeasured, "measurements are outside their limits")
-	differ := newViolation(CodeNotSame, promiseMeasured, "times two values differ that must be equal")
-	equal := newViolation(CodeStillSame, promiseMeasured, "times two values are equal that must differ")
+	beyond := newViolation(CodeOutOfBounds, promiseMeasured,
+		"{measurement|measurements} {is|are} outside {its limit|their limits}")
+	differ := newViolation(CodeNotSame, promiseMeasured, "{time|times} two values differ that must be equal")
+	equal := newViolation(CodeStillSame, promiseMeasured, "{time|times} two values are equal that must differ")
 	j := judgement{violations: []*violation{equal, differ, beyond}}
 	nodes := map[string]bool{}
 	judged := 0
@@ -148,12 +149,12 @@ func (c Measured) judge(h *history.History) (judgement, error) {
 			}
 		}
 		for _, p := range c.Same {
-			if a, b := text(e, p[0]), text(e, p[1]); a != b {
+			if a, b := datumText(e, p[0]), datumText(e, p[1]); a != b {
 				differ.add(atTime(e.At), "%s: %s is %s, %s is %s", measurement(e), p[0], a, p[1], b)
 			}
 		}
 		for _, p := range c.Differ {
-			if a, b := text(e, p[0]), text(e, p[1]); a == b {
+			if a, b := datumText(e, p[0]), datumText(e, p[1]); a == b {
 				equal.add(atTime(e.At), "%s: %s and %s are both %s", measurement(e), p[0], p[1], a)
 			}
 		}
@@ -197,7 +198,7 @@ func (c Measured) lacking(e *history.Event) (keys []string) {
 	}
 	for _, p := range slices.Concat(c.Same, c.Differ) {
 		for _, k := range p {
-			if text(e, k) == "" {
+			if datumText(e, k) == "" {
 				keys = append(keys, k)
 			}
 		}
@@ -220,8 +221,8 @@ func number(e *history.Event, key string) (float64, bool) {
 	return 0, false
 }
 
-// text returns a datum as text; "" for none.
-func text(e *history.Event, key string) string {
+// datumText returns a datum as text; "" for none.
+func datumText(e *history.Event, key string) string {
 	if v := e.Data[key]; v != nil {
 		return fmt.Sprint(v)
 	}

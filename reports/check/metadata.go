@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/unibus/unibus/reports/history"
+	"github.com/unibus/unibus/reports/text"
 )
 
 // StreamMetadata compares every later description of a stream with the first one. The stream must
@@ -45,11 +46,12 @@ func (c StreamMetadata) judge(h *history.History) (judgement, error) {
 		return judgement{}, inconclusive(CodeNoOps, "The record has no description of %s.", c.Target)
 	}
 	gone := newViolation(CodeStreamGone, promiseMetadata,
-		"times the cluster no longer knew %s, although no client had deleted it", c.Target)
-	reset := newViolation(CodeStreamReset, promiseMetadata, "times %s was another stream or had lost its end", c.Target)
-	changed := newViolation(CodeConfigChanged, promiseMetadata, "times %s had another configuration", c.Target)
-	start := newViolation(CodeStartLost, promiseLog, "times %s had lost its start", c.Target)
-	back := newViolation(CodeCameBack, promiseDeleted, "times %s existed although it had been deleted", c.Target)
+		"{time|times} the cluster no longer knew %s, although no client had deleted it", c.Target)
+	reset := newViolation(CodeStreamReset, promiseMetadata,
+		"{time|times} %s was another stream or had lost its end", c.Target)
+	changed := newViolation(CodeConfigChanged, promiseMetadata, "{time|times} %s had another configuration", c.Target)
+	start := newViolation(CodeStartLost, promiseLog, "{time|times} %s had lost its start", c.Target)
+	back := newViolation(CodeCameBack, promiseDeleted, "{time|times} %s existed although it had been deleted", c.Target)
 	var first *observation
 	var last uint64
 	answered := 0
@@ -64,13 +66,13 @@ func (c StreamMetadata) judge(h *history.History) (judgement, error) {
 			continue
 		case o.Status == history.StreamAbsent && op.mayBeGone:
 		case o.Status == history.StreamAbsent:
-			gone.add(at, "%s: the cluster says that there is no stream %s, which held %d messages (%s); health of the "+
-				"nodes: %s", o.event.Name, c.Target, first.Msgs, first.event.Name, healthOf(o))
+			gone.add(at, "%s: the cluster says that there is no stream %s, which held %d {message|messages} (%s); health of "+
+				"the nodes: %s", o.event.Name, c.Target, first.Msgs, first.event.Name, healthOf(o))
 		case o.Status != history.StreamFound:
 			return judgement{}, inconclusive(CodeBadRecord, "The observation %s of %s has the status %q, which does not "+
 				"exist.", o.event.Name, c.Target, o.Status)
 		case op.gone:
-			back.add(at, "%s: %s was created %s, and has %d messages", o.event.Name, c.Target, o.Created, o.Msgs)
+			back.add(at, "%s: %s was created %s, and has %d {message|messages}", o.event.Name, c.Target, o.Created, o.Msgs)
 		case !op.reset && (o.Created != first.Created || o.Last < last):
 			reset.add(at, "%s: %s was created %s and ends at %d; before it was created %s and ended at %d; health of the "+
 				"nodes: %s", o.event.Name, c.Target, o.Created, o.Last, first.Created, last, healthOf(o))
@@ -78,8 +80,8 @@ func (c StreamMetadata) judge(h *history.History) (judgement, error) {
 			changed.add(at, "%s: in %s, %s", o.event.Name, c.Target,
 				strings.Join(op.differences(first.Config, op.latest(first.Config), o.Config), "; "))
 		case c.KeepsStart && !op.reset && !op.purged && o.start() != first.start():
-			start.add(at, "%s: %s begins at sequence %d (%d messages), it began at %d", o.event.Name, c.Target, o.start(),
-				o.Msgs, first.start())
+			start.add(at, "%s: %s begins at sequence %d (%d {message|messages}), it began at %d", o.event.Name, c.Target,
+				o.start(), o.Msgs, first.start())
 		}
 		answered++
 		last = max(last, o.Last)
@@ -88,10 +90,10 @@ func (c StreamMetadata) judge(h *history.History) (judgement, error) {
 		v.total = answered
 	}
 	pass := fmt.Sprintf("%s was described %s, and was always the same stream with the same configuration.", c.Target,
-		plural(answered, "time", "times"))
+		text.Count(answered, "{time|times}"))
 	if n := operatorEffectsBetween(h, first, seen[len(seen)-1]).changes; n > 0 {
 		pass = fmt.Sprintf("%s is in the state that is expected after %s.", c.Target,
-			plural(n, "operator action", "operator actions"))
+			text.Count(n, "{operator action|operator actions}"))
 	}
 	violations := []*violation{gone, reset, changed, start}
 	if back.count > 0 { // results of other runs have no figure for it

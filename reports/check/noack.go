@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/unibus/unibus/reports/history"
+	"github.com/unibus/unibus/reports/text"
 )
 
 // NoAck demands that no operation which is invoked in the window is acked in it, and that clients
@@ -36,9 +37,10 @@ func (c NoAck) judge(h *history.History) (judgement, error) {
 	if err != nil {
 		return judgement{}, err
 	}
-	ack := newViolation(CodeAckedNoQuorum, promiseQuorum, "operations were acked although there was no quorum")
-	silent := newViolation(CodeSilent, promiseErrors, "operations got neither an answer nor an error within %g s",
-		c.MaxSilenceSeconds)
+	ack := newViolation(CodeAckedNoQuorum, promiseQuorum,
+		"{operation|operations} {was|were} acked although there was no quorum")
+	silent := newViolation(CodeSilent, promiseErrors,
+		"{operation|operations} got neither an answer nor an error within %g s", c.MaxSilenceSeconds)
 	var failed, unknown, later, unchanged int
 	var waits []float64
 	end, limit := h.End(), nanos(c.MaxSilenceSeconds)
@@ -74,7 +76,8 @@ func (c NoAck) judge(h *history.History) (judgement, error) {
 		violations: []*violation{ack, silent},
 		whyInconclusive: tooFew(CodeTooFewTries, len(judged), max(c.MinAttempts, 1),
 			"operations were attempted in the window"),
-		passReason: fmt.Sprintf("None of %d operations invoked in %.1f s was acked; the slowest answer took %.3f s.",
+		passReason: text.Sprintf("None of %d {operation|operations} invoked in %.1f s was acked; the slowest answer took "+
+			"%.3f s.",
 			len(judged), seconds(w.length()), quantile(waits, 1)),
 	}, nil
 }

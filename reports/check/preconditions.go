@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/unibus/unibus/reports/history"
+	"github.com/unibus/unibus/reports/text"
 )
 
 // Preconditions tells whether the run did enough to be judged. It never fails: a run that did too
@@ -50,9 +51,10 @@ func (c Preconditions) judge(h *history.History) (judgement, error) {
 		figures: []Figure{count("ops", t.ops), count("during", t.during), count("after", t.after),
 			count("before", t.before), count("ok", t.ok), count("faults", t.faults)},
 		whyInconclusive: whyInconclusive,
-		passReason: fmt.Sprintf("The record has %d operations (%d before, %d during and %d after %s), %s and %s.", t.ops,
-			t.before, t.during, t.after, plural(t.faults, "fault", "faults"), plural(len(c.Marks), "mark", "marks"),
-			plural(len(c.Drained), "complete read-back", "complete read-backs")),
+		passReason: text.Sprintf("The record has %d {operation|operations} (%d before, %d during and %d after %s), %s and "+
+			"%s.", t.ops,
+			t.before, t.during, t.after, text.Count(t.faults, "{fault|faults}"), text.Count(len(c.Marks), "{mark|marks}"),
+			text.Count(len(c.Drained), "{complete read-back|complete read-backs}")),
 	}, nil
 }
 

@@ -8,6 +8,7 @@ import (
 
 	"github.com/unibus/unibus/reports/history"
 	"github.com/unibus/unibus/reports/internal/semantics"
+	"github.com/unibus/unibus/reports/text"
 )
 
 // PriorityGroup judges which client of a consumer gets the messages. With the policy pinned_client
@@ -55,7 +56,8 @@ func (c PriorityGroup) judge(h *history.History) (judgement, error) {
 
 // judgePins demands that each pin belongs to one client, and that no earlier one comes back.
 func (c PriorityGroup) judgePins(ds []*history.Delivery, j *judgement) {
-	wrong := newViolation(CodeNotItsTurn, promisePinned, "messages of %s went to a client that was not pinned", c.Consumer)
+	wrong := newViolation(CodeNotItsTurn, promisePinned,
+		"{message|messages} of %s went to a client that was not pinned", c.Consumer)
 	wrong.total = len(ds)
 	type pin struct {
 		*history.Delivery       // the first one
@@ -85,20 +87,21 @@ func (c PriorityGroup) judgePins(ds []*history.Delivery, j *judgement) {
 	j.figures = append(j.figures, count("pins", len(pins)))
 	j.violations = []*violation{wrong}
 	j.passReason = fmt.Sprintf("%s pinned a client %s. Only the pinned client got messages, %d in all.", c.Consumer,
-		plural(len(pins), "time", "times"), len(ds))
+		text.Count(len(pins), "{time|times}"), len(ds))
 }
 
 // judgeOverflow demands that enough messages were pending for each client that asked for a number.
 func (c PriorityGroup) judgeOverflow(ds []*history.Delivery, j *judgement) {
-	early := newViolation(CodeNotItsTurn, promiseOverflow, "messages of %s went to a client too early", c.Consumer)
+	early := newViolation(CodeNotItsTurn, promiseOverflow,
+		"{message|messages} of %s went to a client too early", c.Consumer)
 	for _, d := range ds {
 		if d.MinPending == 0 {
 			continue
 		}
 		early.total++
 		if pending := d.Pending + 1; pending < d.MinPending {
-			early.add(atTime(d.At), "%s got %q while %d messages were pending, and had asked for %d", d.Client, d.Value,
-				pending, d.MinPending)
+			early.add(atTime(d.At), "%s got %q while %d {message|messages} {was|were} pending, and had asked for %d", d.Client,
+				d.Value, pending, d.MinPending)
 		}
 	}
 	j.figures = append(j.figures, count("overflow", early.total))
@@ -106,8 +109,8 @@ func (c PriorityGroup) judgeOverflow(ds []*history.Delivery, j *judgement) {
 	j.whyInconclusive = cmp.Or(j.whyInconclusive,
 		tooFew(CodeTooFewArrived, min(early.total, len(ds)-early.total), 1,
 			"messages of %s went to one of the two kinds of clients", c.Consumer))
-	j.passReason = fmt.Sprintf(
-		"Of %d messages of %s, %d went to clients that help while enough are pending, and none too early.", len(ds),
+	j.passReason = text.Sprintf(
+		"Of %d {message|messages} of %s, %d went to clients that help while enough are pending, and none too early.", len(ds),
 		c.Consumer, early.total)
 }
 

@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/unibus/unibus/reports/history"
+	"github.com/unibus/unibus/reports/text"
 )
 
 // Event kinds that [Races] reads.
@@ -25,7 +26,7 @@ func (Races) Name() string { return "races" }
 
 // judge fails if the history has a race report. Otherwise it passes, provided that at least one log was searched.
 func (Races) judge(h *history.History) (judgement, error) {
-	races := newViolation(CodeDataRace, promiseNoRace, "data races were reported")
+	races := newViolation(CodeDataRace, promiseNoRace, "data {race|races} {was|were} reported")
 	logs := 0
 	for i := range h.Events {
 		switch e := &h.Events[i]; e.Kind {
@@ -39,7 +40,8 @@ func (Races) judge(h *history.History) (judgement, error) {
 		figures:         []Figure{count("logs", logs)},
 		violations:      []*violation{races},
 		whyInconclusive: tooFew(CodeTooFewEvents, logs, 1, "logs were searched"),
-		passReason:      fmt.Sprintf("The race detector reported nothing in the logs of %s.", plural(logs, "node", "nodes")),
+		passReason: fmt.Sprintf("The race detector reported nothing in the logs of %s.",
+			text.Count(logs, "{node|nodes}")),
 	}, nil
 }
 

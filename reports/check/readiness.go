@@ -10,6 +10,7 @@ import (
 
 	"github.com/unibus/unibus/reports/history"
 	"github.com/unibus/unibus/reports/internal/semantics"
+	"github.com/unibus/unibus/reports/text"
 )
 
 // HealthTruth demands that no node reports ready while clients cannot write. An outage is a time
@@ -61,8 +62,10 @@ func (c HealthTruth) judge(h *history.History) (judgement, error) {
 	if tried == 0 {
 		return judgement{}, inconclusive(CodeNoOps, "No write was attempted in the window.")
 	}
-	wrong := newViolation(CodeReadyUnwritten, promiseHealth, "times a node reported ready while no client could write")
-	locked := newViolation(CodeReadyNoLogin, promiseHealth, "times a node reported ready while no client could log in")
+	wrong := newViolation(CodeReadyUnwritten, promiseHealth,
+		"{time|times} a node reported ready while no client could write")
+	locked := newViolation(CodeReadyNoLogin, promiseHealth,
+		"{time|times} a node reported ready while no client could log in")
 	lockouts, logins := c.lockouts(h, w)
 	total, during := 0, 0
 	for _, x := range h.Health {
@@ -80,7 +83,8 @@ func (c HealthTruth) judge(h *history.History) (judgement, error) {
 		}
 		during++
 		if is200(x) && !o.bypassed(h, x) {
-			wrong.add(atTime(x.At), "%s answered 200 %.3f s into an outage of %.3f s; %d writes were tried after that answer",
+			wrong.add(atTime(x.At), "%s answered 200 %.3f s into an outage of %.3f s; %d {write|writes} {was|were} tried "+
+				"after that answer",
 				x.Node, seconds(x.At-o.From), seconds(o.length()), o.triedAfter(x.At+x.Took))
 		}
 	}
@@ -95,8 +99,9 @@ func (c HealthTruth) judge(h *history.History) (judgement, error) {
 		whyInconclusive: cmp.Or(
 			tooFew(CodeTooFewSamples, total, max(c.MinSamples, 1), "samples of the ready endpoint are in the window"),
 			tooFew(CodeTooFewSamples, logins, c.MinLogins, "clients logged in for a moment in the window")),
-		passReason: fmt.Sprintf("None of %d samples in %s reported ready while no client could write (%d samples in all).",
-			during, plural(len(outages), "outage", "outages"), total),
+		passReason: text.Sprintf("None of %d {sample|samples} in %s reported ready while no client could write (%d "+
+			"{sample|samples} in all).",
+			during, text.Count(len(outages), "{outage|outages}"), total),
 	}, nil
 }
 

@@ -140,13 +140,13 @@ func drained(h *history.History, target string) (readback, error) {
 		return rb, inconclusive(CodeNoDrain, "%s was never read back.", target)
 	}
 	if !rb.drain.Complete || rb.drain.Err != "" {
-		return rb, inconclusive(CodeDrainPartial, "%s was not read back completely (%d items): %s", target,
+		return rb, inconclusive(CodeDrainPartial, "%s was not read back completely (%d {item|items}): %s", target,
 			rb.drain.Items, orDash(rb.drain.Err))
 	}
 	all := itemsOf(h.Items, target)
 	if len(all) != items {
-		return rb, inconclusive(CodeBadRecord, "The record has %d items of %s; its drains report %d.", len(all), target,
-			items)
+		return rb, inconclusive(CodeBadRecord,
+			"The record has %d {item|items} of %s; its drains report %d.", len(all), target, items)
 	}
 	rb.items = all[len(all)-rb.drain.Items:]
 	return rb, nil

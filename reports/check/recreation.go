@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/unibus/unibus/reports/history"
+	"github.com/unibus/unibus/reports/text"
 )
 
 // Recreation judges streams that clients delete, and create again under the same name. Each one
@@ -83,7 +84,8 @@ func (c Recreation) judge(h *history.History) (judgement, error) {
 	if len(streams) == 0 {
 		return judgement{}, inconclusive(CodeNoOps, "The record has no stream with a name that begins with %q.", c.Target)
 	}
-	gone := newViolation(CodeStreamGone, promiseMetadata, "streams did not exist any more when their client deleted them")
+	gone := newViolation(CodeStreamGone, promiseMetadata,
+		"{stream|streams} did not exist any more when {its|their} client deleted {it|them}")
 	complete, unread := 0, 0
 	var violations []*violation // of the first stream that has the wrong messages
 	for _, s := range streams {
@@ -111,7 +113,7 @@ func (c Recreation) judge(h *history.History) (judgement, error) {
 		whyInconclusive: tooFew(CodeTooFewOps, complete, max(c.MinStreams, 1), "streams were created, read back and deleted"),
 		passReason: fmt.Sprintf(
 			"%s deleted and created again, in %.3f s at most. Each had its own messages only, and lost none.",
-			plural(complete, "stream was", "streams were"), seconds(slowest)),
+			text.Count(complete, "{stream was|streams were}"), seconds(slowest)),
 	}, nil
 }
 
@@ -132,7 +134,7 @@ func (j judgement) violated() bool {
 
 // creations measures how long streams could not be created after their predecessors were deleted.
 func (c Recreation) creations(h *history.History, streams []*recreated) (slow *violation, slowest int64) {
-	slow = newViolation(CodeTooSlow, promiseAvail, "streams could not be created again within %g s", c.MaxSeconds)
+	slow = newViolation(CodeTooSlow, promiseAvail, "{stream|streams} could not be created again within %g s", c.MaxSeconds)
 	before := map[string]*recreated{} // the latest stream of each name
 	for _, s := range streams {
 		last := before[s.name]
@@ -158,7 +160,7 @@ func (c Recreation) creations(h *history.History, streams []*recreated) (slow *v
 
 // returned finds messages that were acknowledged by another stream of the same name.
 func (c Recreation) returned(h *history.History, streams []*recreated) *violation {
-	back := newViolation(CodeCameBack, promiseDeleted, "messages of deleted streams were in a later one")
+	back := newViolation(CodeCameBack, promiseDeleted, "{message|messages} of deleted streams {was|were} in a later one")
 	known := map[string]bool{}
 	for _, s := range streams {
 		known[s.target] = true
@@ -179,7 +181,8 @@ func (c Recreation) returned(h *history.History, streams []*recreated) *violatio
 
 // served finds messages that a deleted stream acknowledged.
 func (c Recreation) served(h *history.History) *violation {
-	served := newViolation(CodeServedDeleted, promiseDeleted, "messages were acknowledged by a stream that was deleted")
+	served := newViolation(CodeServedDeleted, promiseDeleted,
+		"{message|messages} {was|were} acknowledged by a stream that was deleted")
 	for op := range c.late(h) {
 		if op.Outcome == history.OK {
 			served.add(atOps(op), "%s took %q at sequence %d, although it was deleted", op.Target, op.Value, op.Seq)

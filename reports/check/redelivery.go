@@ -13,7 +13,7 @@ import (
 
 func notRedelivered(target string) *violation {
 	return newViolation(CodeNotRedelivered, promiseBackOff,
-		"messages of %s were certainly not acknowledged, and were never delivered again", target)
+		"{message|messages} of %s {was|were} certainly not acknowledged, and {was|were} never delivered again", target)
 }
 
 // abandon counts a message whose last delivery was d.

@@ -8,6 +8,7 @@ import (
 
 	"github.com/unibus/unibus/reports/history"
 	"github.com/unibus/unibus/reports/internal/semantics"
+	"github.com/unibus/unibus/reports/text"
 )
 
 // KeyRemoval judges keys that are created once, read, and then deleted, purged or left to expire. A
@@ -78,7 +79,8 @@ func (c KeyRemoval) judge(h *history.History) (judgement, error) {
 		violations: []*violation{k.back, k.early, k.missing, k.wrong, k.late},
 		whyInconclusive: tooFew(CodeTooFewKeys, removed, max(c.MinEach, 1), "keys of %s were removed and read again",
 			c.Target),
-		passReason: fmt.Sprintf("%d keys of %s were removed and %d expired. None came back, and none was missing before.",
+		passReason: text.Sprintf("%d {key|keys} of %s {was|were} removed and %d expired. None came back, and none was "+
+			"missing before.",
 			removed, c.Target, expired),
 	}
 	if c.Expiring != "" && j.whyInconclusive == nil {
@@ -92,13 +94,14 @@ func (c KeyRemoval) judge(h *history.History) (judgement, error) {
 func (c KeyRemoval) removals(h *history.History) *removals {
 	k := &removals{
 		KeyRemoval: c, keys: map[string]*removableKey{},
-		missing: newViolation(CodeAckedMissing, promiseAck, "reads of %s did not find a key that no client had removed",
-			c.Target),
-		early: newViolation(CodeExpiredEarly, promiseTTL, "reads of %s did not find a key that was younger than %g s",
+		missing: newViolation(CodeAckedMissing, promiseAck,
+			"{read|reads} of %s did not find a key that no client had removed", c.Target),
+		early: newViolation(CodeExpiredEarly, promiseTTL, "{read|reads} of %s did not find a key that was younger than %g s",
 			c.Target, c.TTLSeconds),
-		back: newViolation(CodeCameBack, promiseRemoved, "reads of %s found a key that had been removed", c.Target),
-		late: newViolation(CodeLate, promiseTTL, "reads of %s found a key that should have expired long before", c.Target),
-		wrong: newViolation(CodeWrongValue, promiseLog, "reads of %s found another value than was written",
+		back: newViolation(CodeCameBack, promiseRemoved, "{read|reads} of %s found a key that had been removed", c.Target),
+		late: newViolation(CodeLate, promiseTTL,
+			"{read|reads} of %s found a key that should have expired long before", c.Target),
+		wrong: newViolation(CodeWrongValue, promiseLog, "{read|reads} of %s found another value than was written",
 			c.Target),
 	}
 	for op := range operations(h, c.Target) {

@@ -134,7 +134,8 @@ func (l replicaLag) withoutLagging(all []history.Replica, findings *agreement) [
 		}
 		missing := l.explainMissing(fuller, r)
 		if n := missing[ledger.NoReason]; n > 0 {
-			findings.differ.add(atTime(r.At), "%s (%s): %s lacks %d messages without a reason. It has %s; %s reports %s",
+			findings.differ.add(atTime(r.At),
+				"%s (%s): %s lacks %d {message|messages} without a reason. It has %s; %s reports %s",
 				r.Target, r.Source, r.Node, n, describe(r), fuller.Node, describe(fuller))
 		}
 		for reason, n := range missing {

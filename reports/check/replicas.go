@@ -9,6 +9,7 @@ import (
 	"github.com/unibus/unibus/reports/history"
 	"github.com/unibus/unibus/reports/internal/ledger"
 	"github.com/unibus/unibus/reports/internal/semantics"
+	"github.com/unibus/unibus/reports/text"
 )
 
 // defaultNodes is the size of the clusters that scenarios run.
@@ -65,9 +66,10 @@ func (c ReplicaAgreement) judge(h *history.History) (judgement, error) {
 		return judgement{}, inconclusive(CodeNoOps, "The run ended before the cluster had formed.")
 	}
 	a := &agreement{
-		damaged: newViolation(CodeReplicaDamaged, promiseReplicas, "replicas are damaged or lack sequences"),
-		differ:  newViolation(CodeReplicasDiffer, promiseReplicas, "replicas differ from the others"),
-		missing: newViolation(CodeReplicaMissing, promiseReplicas, "replicas are missing"),
+		damaged: newViolation(CodeReplicaDamaged, promiseReplicas,
+			"{replica|replicas} {is|are} damaged or {lacks|lack} sequences"),
+		differ:  newViolation(CodeReplicasDiffer, promiseReplicas, "{replica|replicas} {differs|differ} from the others"),
+		missing: newViolation(CodeReplicaMissing, promiseReplicas, "{replica|replicas} {is|are} missing"),
 		history: h, lags: c.lagsOf(h), excused: ledger.ReasonCounts{}, cutShort: c.cutShort(h),
 	}
 	for _, source := range c.sources() {
@@ -96,14 +98,14 @@ func (c ReplicaAgreement) judge(h *history.History) (judgement, error) {
 			excusedFigures(a.excused)...),
 		violations:      []*violation{a.damaged, a.differ, a.missing},
 		whyInconclusive: a.whyInconclusive,
-		passReason: fmt.Sprintf("All %d replicas of %s agree, with at least %d of each.", a.replicas,
-			plural(a.targets, "stream or consumer", "streams or consumers"), a.fewest),
+		passReason: text.Sprintf("{The|All} %d {replica|replicas} of %s {agrees|agree}, with at least %d of each.",
+			a.replicas, text.Count(a.targets, "{stream or consumer|streams or consumers}"), a.fewest),
 	}
 	if a.lagging > 0 {
 		j.figures = append(j.figures, count("lagging", a.lagging))
 		j.passReason += fmt.Sprintf(
 			" %s still changing. The messages missing there may have expired, or were not flushed yet.",
-			plural(a.lagging, "replica was", "replicas were"))
+			text.Count(a.lagging, "{replica was|replicas were}"))
 	}
 	return j, nil
 }
@@ -178,7 +180,8 @@ func (c ReplicaAgreement) judgeTarget(set replicaSet, target string, want int, a
 				"%s's replica of %s is damaged in %s", node, target, r.Damage)
 		case r.Damaged > 0 || r.Deleted > 0 && !c.AllowDeleted:
 			a.damaged.add(atTime(r.At).about(About{Object: target}),
-				"%s's replica of %s (%s): %d damaged records, %d sequences missing inside, %d messages from %d to %d",
+				"%s's replica of %s (%s): %d damaged {record|records}, %d {sequence|sequences} missing inside, %d "+
+					"{message|messages} from %d to %d",
 				node, target, set.source, r.Damaged, r.Deleted, r.Msgs, r.First, r.Last)
 		case wasDamaged:
 			a.damaged.add(atTime(earlier.At).about(About{Object: target, Quote: earlier.Damage}),
@@ -194,7 +197,8 @@ func (c ReplicaAgreement) judgeTarget(set replicaSet, target string, want int, a
 		return
 	}
 	if lack := want - present; lack > 0 && len(set.newest) >= want {
-		a.missing.add(moment{}.about(About{Object: target}), "%s has %d replicas on %d nodes (%s), %d are needed",
+		a.missing.add(moment{}.about(About{Object: target}),
+			"%s has %d {replica|replicas} on %d {node|nodes} (%s), %d {is|are} needed",
 			target, present, len(set.newest), set.source, want)
 		a.missing.count += lack - 1
 	}
@@ -270,11 +274,11 @@ func describe(r history.Replica) string {
 	if r.Source == history.SourceConsumers {
 		return r.Digest
 	}
-	s := fmt.Sprintf("%d messages from %d to %d", r.Msgs, r.First, r.Last)
+	s := text.Sprintf("%d {message|messages} from %d to %d", r.Msgs, r.First, r.Last)
 	if r.Source == history.SourceBlocks {
 		return s + ", digest " + r.Digest
 	}
-	return fmt.Sprintf("%s, %d bytes", s, r.Bytes)
+	return text.Sprintf("%s, %d {byte|bytes}", s, r.Bytes)
 }
 
 func (c ReplicaAgreement) corruptions() []Corruption {

@@ -9,6 +9,7 @@ import (
 
 	"github.com/unibus/unibus/reports/history"
 	"github.com/unibus/unibus/reports/internal/semantics"
+	"github.com/unibus/unibus/reports/text"
 )
 
 // This file implements Replies, a checker that examines the history of a finished run. Test clients record each request
@@ -46,10 +47,11 @@ const Reconnection = time.Duration(semantics.Reconnection)
 func (Replies) Name() string { return "replies" }
 
 func (c Replies) judge(h *history.History) (judgement, error) {
-	noReply := newViolation(CodeNoAnswer, promiseRequest, "requests to %s got no answer while no fault was active",
-		c.Target)
-	duplicate := newViolation(CodeTooOften, promiseRequest, "requests to %s got two answers", c.Target)
-	misdirected := newViolation(CodeWrongAnswer, promiseReply, "answers from %s belong to another request", c.Target)
+	noReply := newViolation(CodeNoAnswer, promiseRequest,
+		"{request|requests} to %s got no answer while no fault was active", c.Target)
+	duplicate := newViolation(CodeTooOften, promiseRequest, "{request|requests} to %s got two answers", c.Target)
+	misdirected := newViolation(CodeWrongAnswer, promiseReply,
+		"{answer|answers} from %s {belongs|belong} to another request", c.Target)
 	answers := map[string]int{}   // the number of replies, by request ID
 	served := map[string]string{} // describes the responder that got the request, by request ID
 	for i := range h.Deliveries {
@@ -82,7 +84,7 @@ func (c Replies) judge(h *history.History) (judgement, error) {
 			noReply.add(atOps(op), "%s sent %q through %s (%s); %s", op.Client, requestID, orDash(op.Node), orDash(op.Err),
 				cmp.Or(served[requestID], "no responder received it"))
 		case n > 1:
-			duplicate.add(atOps(op), "%q of %s got %d answers", requestID, op.Client, n)
+			duplicate.add(atOps(op), "%q of %s got %d {answer|answers}", requestID, op.Client, n)
 		}
 	}
 	return judgement{
@@ -90,8 +92,9 @@ func (c Replies) judge(h *history.History) (judgement, error) {
 		violations: []*violation{misdirected, noReply, duplicate},
 		whyInconclusive: tooFew(CodeTooFewOps, noReply.total, max(c.MinOps, 1),
 			"requests to %s were sent while no fault was active", c.Target),
-		passReason: fmt.Sprintf(
-			"All %d requests to %s that no fault overlapped got exactly one reply. Of the other %d, %d got none.",
+		passReason: text.Sprintf(
+			"{The|All} %d {request|requests} to %s that no fault overlapped got exactly one reply. Of the other %d, %d got "+
+				"none.",
 			noReply.total, c.Target, sent-noReply.total, unanswered),
 	}, nil
 }

@@ -9,6 +9,7 @@ import (
 	"github.com/unibus/unibus/reports/history"
 	"github.com/unibus/unibus/reports/internal/ledger"
 	"github.com/unibus/unibus/reports/internal/semantics"
+	"github.com/unibus/unibus/reports/text"
 )
 
 // This file implements the checker Retention on top of the stream's ledger, which package ledger derives from the
@@ -70,21 +71,23 @@ const (
 func removalRules(s *ledger.Stream) []removalRule {
 	return []removalRule{
 		removedByDeletion: {
-			violation: newViolation(CodeCameBack, promiseDeleted, "messages are in %s although it was deleted after them",
-				s.Target),
+			violation: newViolation(CodeCameBack, promiseDeleted,
+				"{message|messages} {is|are} in %s although it was deleted after {it|them}", s.Target),
 			due: s.Deleted,
 		},
 		removedByPurge: {
-			violation: newViolation(CodeNotRemoved, promisePurge, "messages are in %s although they were purged", s.Target),
-			due:       s.Purged,
+			violation: newViolation(CodeNotRemoved, promisePurge,
+				"{message|messages} {is|are} in %s although {it was|they were} purged", s.Target),
+			due: s.Purged,
 		},
 		removedByAck: {
 			violation: newViolation(CodeNotRemoved, promiseConsumed,
-				"messages are in %s although its consumers are done with them", s.Target),
+				"{message|messages} {is|are} in %s although its consumers are done with {it|them}", s.Target),
 			due: s.MustBeConsumed,
 		},
 		removedByExpiry: {
-			violation: newViolation(CodeExpiredLate, promiseAge, "messages were in %s more than %v after they had expired",
+			violation: newViolation(CodeExpiredLate, promiseAge,
+				"{message|messages} {was|were} in %s more than %v after {it|they} had expired",
 				s.Target, time.Duration(semantics.ExpiryGrace)),
 			due: func(e *ledger.Entry) bool { return s.Overdue(e, s.Final.At) },
 		},
@@ -129,10 +132,10 @@ func (c Retention) judge(h *history.History) (judgement, error) {
 	j.figures = []Figure{count("removed", removed), count("items", len(s.ReadBackItems)), count("lookups", lookupCount)}
 	j.passReason = fmt.Sprintf(
 		"%s has removed %s and holds %d. It holds none that a limit, an ack or an operator action should have removed.",
-		c.Target, plural(removed, "message", "messages"), len(s.ReadBackItems))
+		c.Target, text.Count(removed, "{message|messages}"), len(s.ReadBackItems))
 	if lookupCount > 0 {
 		j.passReason += fmt.Sprintf(" %s found no message that expired early or late.",
-			plural(lookupCount, "lookup", "lookups"))
+			text.Count(lookupCount, "{lookup|lookups}"))
 	}
 	// Nothing was removed or looked up, and the stream is not full, so a pass would mean nothing.
 	maxMsgs := s.Configs.Latest().MaxMsgs
@@ -147,8 +150,8 @@ func (c Retention) judge(h *history.History) (judgement, error) {
 // judgeLookups checks the lookups that clients made during the run. It adds messages that expired
 // late to late, and returns the messages that vanished early and the number of lookups checked.
 func judgeLookups(s *ledger.Stream, late *violation) (early *violation, judged int) {
-	early = newViolation(CodeExpiredEarly, promiseAge, "messages were gone from %s before a limit or their age allowed it",
-		s.Target)
+	early = newViolation(CodeExpiredEarly, promiseAge,
+		"{message|messages} {was|were} gone from %s before a limit or {its|their} age allowed it", s.Target)
 	reported := map[*ledger.Entry]bool{}
 	for op := range s.Lookups {
 		judged++
@@ -172,7 +175,7 @@ func judgeLookups(s *ledger.Stream, late *violation) (early *violation, judged i
 // judgeLimits checks the final contents against max_msgs, max_bytes and max_msgs_per_subject. A
 // limit counts as exceeded only if it is exceeded in every configuration that may have been active.
 func judgeLimits(s *ledger.Stream) *violation {
-	over := newViolation(CodeOverLimit, promiseSize, "limits of %s are exceeded", s.Target)
+	over := newViolation(CodeOverLimit, promiseSize, "{limit|limits} of %s {is|are} exceeded", s.Target)
 	at := s.ReadBack.At
 	exceeds := func(n int64, limit func(*semantics.StreamConfig) int64) bool {
 		return s.Configs.Always(semantics.Since(at), func(c *semantics.StreamConfig) bool {
@@ -181,10 +184,10 @@ func judgeLimits(s *ledger.Stream) *violation {
 	}
 	c := s.Configs.Latest()
 	if n := int64(len(s.ReadBackItems)); exceeds(n, func(c *semantics.StreamConfig) int64 { return c.MaxMsgs }) {
-		over.add(atTime(at), "it has %d messages, and max_msgs is %d", n, c.MaxMsgs)
+		over.add(atTime(at), "it has %d {message|messages}, and max_msgs is %d", n, c.MaxMsgs)
 	}
 	if n := int64(s.Final.Bytes); exceeds(n, func(c *semantics.StreamConfig) int64 { return c.MaxBytes }) {
-		over.add(atTime(at), "it has %d bytes, and max_bytes is %d", n, c.MaxBytes)
+		over.add(atTime(at), "it has %d {byte|bytes}, and max_bytes is %d", n, c.MaxBytes)
 	}
 	subjects := map[string]int64{}
 	for _, it := range s.ReadBackItems {
@@ -193,7 +196,7 @@ func judgeLimits(s *ledger.Stream) *violation {
 	}
 	for _, name := range sortedKeys(subjects) {
 		if exceeds(subjects[name], func(c *semantics.StreamConfig) int64 { return c.MaxPerSubject }) {
-			over.add(atTime(at), "it has %d messages of %s, and max_msgs_per_subject is %d", subjects[name], name,
+			over.add(atTime(at), "it has %d {message|messages} of %s, and max_msgs_per_subject is %d", subjects[name], name,
 				c.MaxPerSubject)
 		}
 	}

@@ -9,6 +9,7 @@ import (
 
 	"github.com/unibus/unibus/reports/history"
 	"github.com/unibus/unibus/reports/internal/semantics"
+	"github.com/unibus/unibus/reports/text"
 )
 
 // This file checks scheduled messages after a run. A test client gives each schedule a unique ID as its value, which
@@ -109,7 +110,8 @@ func (c Schedules) judge(h *history.History) (judgement, error) {
 		violations: []*violation{t.lost, t.twice, t.early, t.subject, t.failed},
 		whyInconclusive: tooFew(CodeTooFewAcked, fired, max(c.MinFired, 1), "acked schedules of %s were seen to fire",
 			c.Target),
-		passReason: fmt.Sprintf("%d of %d acked schedules of %s fired once and not early; %d could not be checked.", fired,
+		passReason: text.Sprintf("%d of %d acked {schedule|schedules} of %s fired once and not early; %d could not be "+
+			"checked.", fired,
 			acks, c.Target, unchecked),
 	}, nil
 }
@@ -117,12 +119,13 @@ func (c Schedules) judge(h *history.History) (judgement, error) {
 func (c Schedules) timetable(h *history.History) *timetable {
 	t := &timetable{
 		Schedules: c, byID: map[string]*schedule{},
-		lost:    newViolation(CodeNeverFired, promiseSchedule, "acked schedules of %s never fired", c.Target),
-		early:   newViolation(CodeFiredEarly, promiseSchedule, "schedules of %s fired too early", c.Target),
-		twice:   newViolation(CodeFiredTwice, promiseSchedule, "schedules of %s fired twice", c.Target),
-		subject: newViolation(CodeWrongSubject, promiseSchedule, "schedules of %s fired to another subject", c.Target),
+		lost:  newViolation(CodeNeverFired, promiseSchedule, "acked {schedule|schedules} of %s never fired", c.Target),
+		early: newViolation(CodeFiredEarly, promiseSchedule, "{schedule|schedules} of %s fired too early", c.Target),
+		twice: newViolation(CodeFiredTwice, promiseSchedule, "{schedule|schedules} of %s fired twice", c.Target),
+		subject: newViolation(CodeWrongSubject, promiseSchedule,
+			"{schedule|schedules} of %s fired to another subject", c.Target),
 		failed: newViolation(CodeFailedPresent, promiseOutcome,
-			"schedules of %s fired although they had certainly failed", c.Target),
+			"{schedule|schedules} of %s fired although {it|they} had certainly failed", c.Target),
 	}
 	for op := range operations(h, c.Target, history.Schedule) {
 		t.byID[op.Value] = &schedule{op: op}

@@ -4,6 +4,7 @@ import (
 	"fmt"
 
 	"github.com/unibus/unibus/reports/history"
+	"github.com/unibus/unibus/reports/text"
 )
 
 // siteLoss is what a stream lost with its site, when its mirror at another site took its place.
@@ -85,5 +86,5 @@ func (s *siteLoss) String() string {
 	}
 	return fmt.Sprintf(
 		"%s lost with the site, all from its last %.3f s. The mirror has every message before them, up to sequence %d.",
-		plural(s.lost, "acked message was", "acked messages were"), seconds(s.span()), s.kept)
+		text.Count(s.lost, "{acked message was|acked messages were}"), seconds(s.span()), s.kept)
 }

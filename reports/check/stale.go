@@ -61,7 +61,8 @@ func (c StaleReads) judge(h *history.History) (judgement, error) {
 	}
 	never, old, _ := c.wrongReads(h)
 	own := c.progress(h, func(op *history.Op) clientKey { return clientKey{op.Client, op.Key} })
-	stale := newViolation(CodeStaleRead, promiseKV, "%s reads were older than the client's own acked write", kind)
+	stale := newViolation(CodeStaleRead, promiseKV,
+		"%s {read|reads} {was|were} older than the client's own acked write", kind)
 	reads := 0
 	var worst uint64
 	for op := range operations(h, c.Target, kind) {
@@ -102,10 +103,10 @@ func (c StaleReads) judge(h *history.History) (judgement, error) {
 // wrongReads finds reads of a value that no client wrote to the key, and of one that had been
 // replaced for too long. stale counts all reads of a value that had been replaced.
 func (c StaleReads) wrongReads(h *history.History) (never, old *violation, stale int) {
-	never = newViolation(CodeNeverSent, promiseLog, "reads of %s returned a value that no client wrote to that key",
+	never = newViolation(CodeNeverSent, promiseLog, "{read|reads} of %s returned a value that no client wrote to that key",
 		c.Target)
-	old = newViolation(CodeStaleRead, promiseKV, "reads of %s returned a value that had been replaced for more than %g s",
-		c.Target, c.MaxAgeSeconds)
+	old = newViolation(CodeStaleRead, promiseKV,
+		"{read|reads} of %s returned a value that had been replaced for more than %g s", c.Target, c.MaxAgeSeconds)
 	written := map[[2]string]bool{}
 	for op := range operations(h, c.Target, writes...) {
 		written[[2]string{op.Key, op.Value}] = written[[2]string{op.Key, op.Value}] || op.Outcome != history.Failed

@@ -3,12 +3,12 @@ package check
 import (
 	"encoding/json"
 	"errors"
-	"fmt"
 	"reflect"
 	"slices"
 
 	"github.com/unibus/unibus/reports/history"
 	"github.com/unibus/unibus/reports/internal/semantics"
+	"github.com/unibus/unibus/reports/text"
 )
 
 // This file keeps an overloaded test machine from failing claims about timing.
@@ -91,7 +91,7 @@ func (m moment) withDelays(delays ...delay) moment {
 
 // inconclusiveDelayed is like [inconclusive], and also records the delays that caused the lack of evidence.
 func inconclusiveDelayed(delays []delay, code, reason string, args ...any) error {
-	return &insufficient{code: code, reason: fmt.Sprintf(reason, args...), delays: delays}
+	return &insufficient{code: code, reason: text.Sprintf(reason, args...), delays: delays}
 }
 
 // timedOutSteps returns a delay for each step that timed out and thereby ended the run.

@@ -10,6 +10,7 @@ import (
 
 	"github.com/unibus/unibus/reports/history"
 	"github.com/unibus/unibus/reports/internal/ledger"
+	"github.com/unibus/unibus/reports/text"
 )
 
 // StreamAccounting accounts for every message id of a stream from which no client deletes messages.
@@ -88,21 +89,23 @@ func (c StreamAccounting) judge(h *history.History) (judgement, error) {
 	}
 	l := &accounts{
 		StreamAccounting: c, rb: rb, ledger: streamLedger, messages: make(map[string]*message, len(rb.items)),
-		missing: newViolation(CodeAckedMissing, promiseAck, "acked messages are missing from %s", c.Target),
-		sequence: newViolation(CodeWrongSequence, promiseLog, "acks named a sequence of %s that holds another message",
+		missing: newViolation(CodeAckedMissing, promiseAck, "acked {message|messages} {is|are} missing from %s", c.Target),
+		sequence: newViolation(CodeWrongSequence, promiseLog, "{ack|acks} named a sequence of %s that holds another message",
 			c.Target),
-		never: newViolation(CodeNeverSent, promiseLog, "messages of %s were never sent", c.Target),
+		never: newViolation(CodeNeverSent, promiseLog, "{message|messages} of %s {was|were} never sent", c.Target),
 		subject: newViolation(CodeWrongSubject, promiseLog,
-			"messages of %s are stored under another subject than they were published to", c.Target),
+			"{message|messages} of %s {is|are} stored under another subject than {it was|they were} published to", c.Target),
 		failed: newViolation(CodeFailedPresent, promiseOutcome,
-			"messages are in %s although every attempt to send them had certainly failed", c.Target),
-		twice: newViolation(CodeDuplicated, promiseDedup, "messages are in %s twice", c.Target),
+			"{message|messages} {is|are} in %s although every attempt to send {it|them} had certainly failed", c.Target),
+		twice: newViolation(CodeDuplicated, promiseDedup, "{message|messages} {is|are} in %s twice", c.Target),
 		reordered: newViolation(CodeReordered, promiseLog,
-			"messages of %s come before a message that had been acked before they were sent", c.Target),
-		gap: newViolation(CodeSequenceGap, promiseLog, "sequences of %s are missing, although nothing deletes messages",
+			"{message|messages} of %s {comes|come} before a message that had been acked before {it was|they were} sent",
 			c.Target),
-		kept: newViolation(CodeNotRemoved, promisePurge, "messages of %s are there although they were purged", c.Target),
-		over: newViolation(CodeOverLimit, promiseLimits, "messages of %s are more than its limit", c.Target),
+		gap: newViolation(CodeSequenceGap, promiseLog,
+			"{sequence|sequences} of %s {is|are} missing, although nothing deletes messages", c.Target),
+		kept: newViolation(CodeNotRemoved, promisePurge,
+			"{message|messages} of %s {is|are} there although {it was|they were} purged", c.Target),
+		over: newViolation(CodeOverLimit, promiseLimits, "{message|messages} of %s {exceeds|exceed} its limit", c.Target),
 	}
 	l.trim = c.trimming(h, rb)
 	if err := l.enter(h); err != nil {
@@ -322,9 +325,10 @@ func (l *accounts) judgement(lost [3]int) judgement {
 			l.missing, l.sequence, l.never, l.subject, l.failed, l.twice, l.reordered, l.gap, l.kept, l.over,
 		},
 		whyInconclusive: tooFew(CodeTooFewAcked, acked, max(l.MinAcked, 1), "messages of %s were acked", l.Target),
-		passReason: fmt.Sprintf("%s has all %d acked messages: each once, at its sequence, under its subject and in order. "+
-			"Of %s with an unknown outcome, %s stored.", l.Target, acked, plural(unknown, "publish", "publishes"),
-			plural(stored, "was", "were")),
+		passReason: text.Sprintf("%s has {the|all} %d acked {message|messages}: each once, at its sequence, under its "+
+			"subject and in order. Of %s with an unknown outcome, %s stored.", l.Target, acked, text.Count(unknown,
+			"{publish|publishes}"),
+			text.Count(stored, "{was|were}")),
 	}
 	if l.LostSite != "" {
 		j.figures = append([]Figure{count("lost", l.site.lost), secs("lost_s", l.site.span())}, j.figures...)
@@ -335,9 +339,10 @@ func (l *accounts) judgement(lost [3]int) judgement {
 		j.whyInconclusive = cmp.Or(j.whyInconclusive,
 			tooFew(CodeTooFewOps, l.trim.purges, 1, "purges of %s were confirmed", l.Target),
 			tooFew(CodeTooFewOps, l.trim.edits, 1, "changes of the limit of %s were confirmed", l.Target))
-		j.passReason = fmt.Sprintf(
-			"%s has the last of %d acked messages, and no older ones: it was purged %s, and its limit was changed %s.", l.Target,
-			acked, plural(l.trim.purges, "time", "times"), plural(l.trim.edits, "time", "times"))
+		j.passReason = text.Sprintf(
+			"%s has the last of %d acked {message|messages}, and no older ones: it was purged %s, and its limit was changed %s.",
+			l.Target,
+			acked, text.Count(l.trim.purges, "{time|times}"), text.Count(l.trim.edits, "{time|times}"))
 	}
 	return j
 }

@@ -7,6 +7,7 @@ import (
 
 	"github.com/unibus/unibus/reports/history"
 	"github.com/unibus/unibus/reports/internal/ledger"
+	"github.com/unibus/unibus/reports/text"
 )
 
 // This file implements [StreamAccounting.AsConfigured]. By default, StreamAccounting expects a stream to hold exactly
@@ -107,9 +108,10 @@ func (l *accounts) configuredJudgement(lost [3]int) judgement {
 	kept := len(without(l.order, unackedOrAbsent))
 	acked := l.missing.total
 	if removed := acked - kept; removed > 0 {
-		j.passReason = fmt.Sprintf(
-			"%s has %d of %d acked messages, each once and in order. The other %s legitimately removed: %s.", l.Target, kept,
-			acked, plural(removed, "was", "were"), excused)
+		j.passReason = text.Sprintf(
+			"%s has %d of %d acked {message|messages}, each once and in order. The other %s legitimately removed: %s.", l.Target,
+			kept,
+			acked, text.Count(removed, "{was|were}"), excused)
 	}
 	return j
 }
@@ -119,7 +121,8 @@ func (l *accounts) configuredJudgement(lost [3]int) judgement {
 // different messages, so comparing replicas cannot prove a loss. [ReplicaAgreement] covers other
 // streams.
 func shortReplicas(s *ledger.Stream) *violation {
-	short := newViolation(CodeAckedMissing, promiseReplicas, "replicas of %s lack messages that nothing removed", s.Target)
+	short := newViolation(CodeAckedMissing, promiseReplicas,
+		"{replica|replicas} of %s {lacks|lack} messages that nothing removed", s.Target)
 	if !s.Configs.Latest().AllowTTL {
 		return short
 	}

@@ -44,7 +44,7 @@ func (c Subjects) judge(h *history.History) (judgement, error) {
 		return judgement{}, inconclusive(CodeUnanswered, "No node described %s at the end.", c.Target)
 	}
 	unserved := newViolation(CodeDeafSubject, promiseSubjects,
-		"subjects of %s took no publish for more than %v without a fault",
+		"{subject|subjects} of %s took no publish for more than %v without a fault",
 		c.Target, ProbePatience)
 	probes := map[string][]*history.Op{}
 	answered := []string{}

@@ -85,7 +85,8 @@ func withEarlierLosses(s *ledger.Stream, inner Checker, j judgement) judgement {
 		return j
 	}
 	if !slices.ContainsFunc(j.violations, func(v *violation) bool { return v.count > 0 }) {
-		missing := newViolation(CodeAckedMissing, promiseAck, "acked writes went missing from %s", cmp.Or(s.Bucket, s.Target))
+		missing := newViolation(CodeAckedMissing, promiseAck,
+			"acked {write|writes} went missing from %s", cmp.Or(s.Bucket, s.Target))
 		for _, e := range s.Entries {
 			if !e.IsCopy() && e.Publish != nil && s.Lost(e) { // published by a client, not mirrored or sourced
 				missing.add(entryMoment(e), "%q was acked at sequence %d, and was not there at %.1f s", e.Value, e.Seq,

@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/unibus/unibus/reports/history"
+	"github.com/unibus/unibus/reports/text"
 )
 
 // Users accounts for every attempt to add a user. A confirmed user exists, complete and once, and
@@ -57,16 +58,19 @@ func (c Users) judge(h *history.History) (judgement, error) {
 		return judgement{}, err
 	}
 	n := usersResult{
-		missing:    newViolation(CodeAckedMissing, promiseUsers, "confirmed users are missing"),
-		twoOwners:  newViolation(CodeTwoOwners, promiseUsers, "names were confirmed for two keys"),
-		wrongKey:   newViolation(CodeWrongValue, promiseUsers, "users are stored with another key than was confirmed"),
-		incomplete: newViolation(CodeHalfWritten, promiseUsers, "users are incomplete"),
-		never:      newViolation(CodeNeverSent, promiseUsers, "users exist that no client added"),
-		failed:     newViolation(CodeFailedPresent, promiseOutcome, "users exist although every add was refused"),
-		changed:    newViolation(CodeNotIdempotent, promiseUsers, "repeated adds changed the user"),
-		refused:    newViolation(CodeRefused, promiseUsers, "adds were refused as conflicts without a reason"),
-		leaked:     newViolation(CodeForbidden, promiseAccess, "logins with a wrong key succeeded"),
-		blocked:    newViolation(CodeWronglyRefused, promiseAccess, "logins of stored users were refused"),
+		missing:   newViolation(CodeAckedMissing, promiseUsers, "confirmed {user|users} {is|are} missing"),
+		twoOwners: newViolation(CodeTwoOwners, promiseUsers, "{name|names} {was|were} confirmed for two keys"),
+		wrongKey: newViolation(CodeWrongValue, promiseUsers,
+			"{user|users} {is|are} stored with another key than was confirmed"),
+		incomplete: newViolation(CodeHalfWritten, promiseUsers, "{user|users} {is|are} incomplete"),
+		never:      newViolation(CodeNeverSent, promiseUsers, "{user|users} {exists|exist} that no client added"),
+		failed: newViolation(CodeFailedPresent, promiseOutcome,
+			"{user|users} {exists|exist} although every add was refused"),
+		changed: newViolation(CodeNotIdempotent, promiseUsers, "repeated {add|adds} changed the user"),
+		refused: newViolation(CodeRefused, promiseUsers,
+			"{add|adds} {was|were} refused as {a conflict|conflicts} without a reason"),
+		leaked:  newViolation(CodeForbidden, promiseAccess, "{login|logins} with a wrong key succeeded"),
+		blocked: newViolation(CodeWronglyRefused, promiseAccess, "{login|logins} of stored users {was|were} refused"),
 	}
 	for _, name := range sortedKeys(cases) {
 		n.judgeAdds(cases[name])
@@ -84,13 +88,14 @@ func (c Users) judge(h *history.History) (judgement, error) {
 			tooFew(CodeTooFewOps, n.conflicts, c.MinConflicts, "adds were refused because of another key"),
 			tooFew(CodeTooFewOps, n.again, c.MinAgain, "repeated adds were confirmed"),
 			tooFew(CodeTooFewTries, n.logins, 1, "logins succeeded")),
-		passReason: fmt.Sprintf("%d names in %d attempts: %d confirmed, %d repeated, %d conflicts, %d without an answer. "+
-			"All confirmed users exist, and their %d logins at %s succeeded.%s", len(cases), n.attempts, n.confirmed, n.again,
-			n.conflicts, n.unknown, n.logins, plural(len(c.Nodes), "node", "nodes"), bound(n.confirmed)),
+		passReason: text.Sprintf("%d {name|names} in %d {attempt|attempts}: %d confirmed, %d repeated, %d "+
+			"{conflict|conflicts}, %d without an answer. All confirmed users exist, and their %d {login|logins} at %s "+
+			"succeeded.%s", len(cases), n.attempts, n.confirmed, n.again,
+			n.conflicts, n.unknown, n.logins, text.Count(len(c.Nodes), "{node|nodes}"), bound(n.confirmed)),
 	}
 	if untried > 0 {
 		j.whyInconclusive = cmp.Or(j.whyInconclusive,
-			inconclusive(CodeTooFewTries, "%s of confirmed users had no answer.", plural(untried, "login", "logins")))
+			inconclusive(CodeTooFewTries, "%s of confirmed users had no answer.", text.Count(untried, "{login|logins}")))
 	}
 	return j, nil
 }

@@ -24,8 +24,10 @@ func (c Consumers) withRemovedRevisions(s *ledger.Stream, j judgement) judgement
 	if len(s.Inventories) == 0 || !slices.Contains(c.Kinds, kindWatch) {
 		return j
 	}
-	skipped := newViolation(CodeSkipped, promiseConsumer, "revisions were skipped while %s held them", c.Target)
-	stalled := newViolation(CodeBehind, promiseConsumer, "watchers of %s stopped receiving updates permanently", c.Target)
+	skipped := newViolation(CodeSkipped, promiseConsumer,
+		"{revision|revisions} {was|were} skipped while %s held {it|them}", c.Target)
+	stalled := newViolation(CodeBehind, promiseConsumer,
+		"{watcher|watchers} of %s stopped receiving updates permanently", c.Target)
 	// Keep the acknowledged client writes that were removed legitimately. The plain check covers those that are still
 	// present, and a loss is not the watcher's failure. A bucket that was recreated or rolled back (Incarnation > 0)
 	// reuses revision numbers. Reserved keys are the daemon's own.

@@ -10,6 +10,7 @@ import (
 
 	"github.com/unibus/unibus/reports/history"
 	"github.com/unibus/unibus/reports/internal/semantics"
+	"github.com/unibus/unibus/reports/text"
 )
 
 // WorkQueue accounts for the jobs of a stream with the work-queue or the interest policy. Each job
@@ -121,14 +122,15 @@ func (c WorkQueue) judge(h *history.History) (judgement, error) {
 			tooFew(CodeTooFewAcked, q.missing.total, max(c.MinAcked, 1), "jobs of %s were acked to their publishers", c.Target),
 			tooFew(CodeTooFewArrived, len(acks), cmp.Or(c.MinHandled, 1), "jobs of %s were acked by a worker", c.Target),
 			tooFew(CodeTooFewTries, repeats, c.MinRepeats, "jobs of %s were published again after their ack", c.Target)),
-		passReason: fmt.Sprintf("All %d acked jobs of %s were handed to a worker or are still in the stream (%d), and none "+
-			"of the %d handled jobs was redelivered.", q.missing.total, c.Target, len(rb.items), len(acks)),
+		passReason: text.Sprintf("{The|All} %d acked {job|jobs} of %s {was|were} handed to a worker or {is|are} still in "+
+			"the stream (%d), and none of the %d handled {job|jobs} was redelivered.", q.missing.total, c.Target, len(rb.items),
+			len(acks)),
 	}
 	if c.MaxDeliver > 0 {
 		j.figures = append(j.figures, count("terminated", terminated), count("exhausted", exhausted))
 		j.whyInconclusive = cmp.Or(j.whyInconclusive,
 			tooFew(CodeTooFewTries, terminated, 1, "jobs of %s were terminated by a worker", c.Target),
-			tooFew(CodeTooFewTries, exhausted, 1, "jobs of %s were delivered %d times", c.Target, c.MaxDeliver))
+			tooFew(CodeTooFewTries, exhausted, 1, "jobs of %s were delivered %d {time|times}", c.Target, c.MaxDeliver))
 	}
 	if c.MaxMsgs > 0 {
 		most, refused := q.most(c, rb.drain.At), 0
@@ -171,24 +173,29 @@ func (j *job) handled(d *history.Delivery) {
 
 func (c WorkQueue) queue(h *history.History) *queue {
 	q := &queue{
-		jobs:    map[string]*job{},
-		missing: newViolation(CodeAckedMissing, promiseQueue, "acked jobs are not in %s and were never delivered", c.Target),
+		jobs: map[string]*job{},
+		missing: newViolation(CodeAckedMissing, promiseQueue,
+			"acked {job|jobs} {is|are} not in %s and {was|were} never delivered", c.Target),
 		unacked: newViolation(CodeUnackedMissing, promiseQueue,
-			"jobs are not in %s although the server cannot have accepted a worker's ack", c.Target),
+			"{job|jobs} {is|are} not in %s although the server cannot have accepted a worker's ack", c.Target),
 		subject: newViolation(CodeWrongSubject, promiseLog,
-			"jobs of %s have another subject than they were published to", c.Target),
+			"{job|jobs} of %s {has|have} another subject than {it was|they were} published to", c.Target),
 		kept: newViolation(CodeNotRemoved, promiseQueue,
-			"jobs are still in %s although every consumer had confirmed an ack long before", c.Target),
-		full: newViolation(CodeOverLimit, promiseLimits, "times %s had more jobs than its limit of %d", c.Target, c.MaxMsgs),
-		often: newViolation(CodeTooOften, promiseLimit, "jobs of %s were delivered more often than the consumer allows",
-			c.Target),
-		never: newViolation(CodeNeverSent, promiseLog, "jobs of %s were never sent", c.Target),
+			"{job|jobs} {is|are} still in %s although every consumer had confirmed an ack long before", c.Target),
+		full: newViolation(CodeOverLimit, promiseLimits,
+			"{time|times} %s had more jobs than its limit of %d", c.Target, c.MaxMsgs),
+		often: newViolation(CodeTooOften, promiseLimit,
+			"{job|jobs} of %s {was|were} delivered more often than the consumer allows", c.Target),
+		never: newViolation(CodeNeverSent, promiseLog, "{job|jobs} of %s {was|were} never sent", c.Target),
 		failed: newViolation(CodeFailedPresent, promiseOutcome,
-			"jobs of %s exist although every attempt to send them had certainly failed", c.Target),
-		twice: newViolation(CodeDuplicated, promiseLog, "jobs of %s were sent once and have two sequences", c.Target),
+			"{job|jobs} of %s {exists|exist} although every attempt to send {it|them} had certainly failed", c.Target),
+		twice: newViolation(CodeDuplicated, promiseLog,
+			"{job|jobs} of %s {was|were} sent once and {has|have} two sequences", c.Target),
 		accepted: newViolation(CodeAcceptedAgain, promiseDedup,
-			"jobs were published again to %s within its window of %g s, and accepted as new", c.Target, seconds(dedupWindow)),
-		sequence: newViolation(CodeWrongSequence, promiseLog, "acks named a sequence of %s that another job had", c.Target),
+			"{job|jobs} {was|were} published again to %s within its window of %g s, and accepted as new", c.Target,
+			seconds(dedupWindow)),
+		sequence: newViolation(CodeWrongSequence, promiseLog,
+			"{ack|acks} named a sequence of %s that another job had", c.Target),
 	}
 	for op := range operations(h, c.Target, history.Publish) {
 		j := q.jobs[op.Value]
@@ -272,8 +279,8 @@ func (q *queue) account(c WorkQueue, end int64, faults []history.FaultRun) (exha
 			case x.times == c.MaxDeliver:
 				exhausted++
 			default:
-				q.often.add(at, "%q was delivered %d times%s, and %d are allowed", j.op.Value, x.times, toConsumer(name),
-					c.MaxDeliver)
+				q.often.add(at, "%q was delivered %d {time|times}%s, and %d {is|are} allowed", j.op.Value, x.times,
+					toConsumer(name), c.MaxDeliver)
 			}
 		}
 		if j.stored && !j.again && done < math.MaxInt64 && removedBy(done, faults) < end {
@@ -331,7 +338,7 @@ func (q *queue) most(c WorkQueue, end int64) (most int) {
 		stored += x.now
 		most = max(most, stored)
 		if x.now > 0 && stored > c.MaxMsgs {
-			q.full.add(atTime(x.at), "%s had at least %d jobs", c.Target, stored)
+			q.full.add(atTime(x.at), "%s had at least %d {job|jobs}", c.Target, stored)
 		}
 	}
 	return most

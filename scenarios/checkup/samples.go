@@ -7,6 +7,8 @@ import (
 	"slices"
 	"sync/atomic"
 	"time"
+
+	"github.com/unibus/unibus/reports/text"
 )
 
 // This file runs the checks that read stored messages (see messages.go) within a budget. A checkup takes up to three
@@ -165,7 +167,7 @@ func (sm sampler) findings(s *snapshot) []Finding {
 	})(s)
 	for needs, streams := range unread {
 		if n := len(streams); n > 3 {
-			streams = append(streams[:2], fmt.Sprintf("%d more streams", n-2))
+			streams = append(streams[:2], text.Sprintf("%d more {stream|streams}", n-2))
 		}
 		s.recordSkipped(sm.about+" of "+list(streams), needs)
 	}

@@ -9,6 +9,7 @@ import (
 
 	"github.com/unibus/unibus/reports/check"
 	"github.com/unibus/unibus/reports/history"
+	"github.com/unibus/unibus/reports/text"
 	"github.com/unibus/unibus/scenarios/internal/explore/leak"
 	"github.com/unibus/unibus/sut/cluster"
 	"github.com/unibus/unibus/sut/cluster/observe"
@@ -145,7 +146,7 @@ func diverged(res check.Result) (all []symptom) {
 		return &observe.Stream{Msgs: r.Msgs, First: r.First, Last: r.Last}
 	}
 	holds := func(r history.Replica) string {
-		return fmt.Sprintf("%s has %d messages from %d to %d", r.Node, r.Msgs, r.First, r.Last)
+		return text.Sprintf("%s has %d {message|messages} from %d to %d", r.Node, r.Msgs, r.First, r.Last)
 	}
 	for _, w := range res.Witnesses {
 		about := aboutOf(w)

@@ -14,6 +14,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/unibus/unibus/faults"
+	"github.com/unibus/unibus/reports/text"
 	"github.com/unibus/unibus/scenarios/engine"
 	"github.com/unibus/unibus/scenarios/internal/explore/guest"
 	"github.com/unibus/unibus/scenarios/internal/explore/variant"
@@ -185,7 +186,7 @@ func Explore(ctx context.Context, s Setup, opts Options) (Summary, error) {
 	limited := opts.For > 0 || opts.Runs > 0 || opts.Stale > 0
 	e.summary.Interrupted = limited && ctx.Err() != nil
 	if runs := e.summary.Runs; runs < opts.Runs && opts.For > 0 && time.Since(e.began) >= opts.For {
-		e.summary.addNotes([]string{fmt.Sprintf("the %v were over after %d of %d runs", opts.For, runs, opts.Runs)})
+		e.summary.addNotes([]string{text.Sprintf("the %v were over after %d of %d {run|runs}", opts.For, runs, opts.Runs)})
 	}
 	return e.summary, e.save()
 }

@@ -7,6 +7,7 @@ import (
 
 	"github.com/unibus/unibus/reports/check"
 	"github.com/unibus/unibus/reports/history"
+	"github.com/unibus/unibus/reports/text"
 	"github.com/unibus/unibus/scenarios/internal/app"
 	"github.com/unibus/unibus/scenarios/internal/base/subject"
 	"github.com/unibus/unibus/scenarios/workload"
@@ -97,7 +98,8 @@ func (v *verdict) selectStreams(h *history.History, names []string) (chosen []ap
 		case s.Status != "": // it was read back
 			chosen = append(chosen, s)
 		case !slices.ContainsFunc(h.Traffic, deletes):
-			v.add(problem{text: fmt.Sprintf("the stream %s is gone, with %d acknowledged messages; if it was deleted on "+
+			v.add(problem{text: text.Sprintf("the stream %s is gone, with %d acknowledged {message|messages}; if it was "+
+				"deleted on "+
 				"purpose or is in another account, name the other streams in Verify", s.Name, s.Acked)})
 		}
 	}
@@ -121,8 +123,9 @@ func (v *verdict) checkReceived(s app.Stream, readBack *history.History) {
 		return
 	}
 	if len(received) > 0 && len(missing) > 0 {
-		v.add(problem{mayPass: true, text: fmt.Sprintf("%d of %d messages of %s were never received; the first is #%d on %s",
-			len(missing), s.Msgs, s.Name, missing[0].Seq, missing[0].Key)})
+		v.add(problem{mayPass: true, text: fmt.Sprintf("%s never received; the first is #%d on %s",
+			text.CountOf(len(missing), int(s.Msgs), "{message|messages} of "+s.Name+" {was|were}"),
+			missing[0].Seq, missing[0].Key)})
 	}
 }
 
@@ -137,7 +140,7 @@ func (v *verdict) checkConsumersDrained(s app.Stream, rule Rule) {
 		}
 		left := c.Pending + uint64(c.AckPending)
 		if left > 0 && slices.ContainsFunc(v.history.Traffic, deliversCause) {
-			v.add(problem{mayPass: true, text: fmt.Sprintf("the program has not finished %d messages of %s/%s: "+
+			v.add(problem{mayPass: true, text: text.Sprintf("the program has not finished %d {message|messages} of %s/%s: "+
 				"keep reading after an error, or raise Options.Patience", left, s.Name, c.Name)})
 		}
 	}

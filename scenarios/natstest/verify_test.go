@@ -213,7 +213,7 @@ func TestStreamsMayRemoveWhatTheirConfigurationSays(t *testing.T) {
 	r.awaitLast(sent, 3)
 	r.verify("")
 	r.must(last.DeleteMsg(r.Context(), 2))
-	r.verify("1 of 3 acked messages are missing from LAST")
+	r.verify("1 of 3 acked messages is missing from LAST")
 }
 
 func TestReceivedMissesAMessage(t *testing.T) {
@@ -222,5 +222,5 @@ func TestReceivedMissesAMessage(t *testing.T) {
 	r.publish("ORDERS", 1, 2)
 	r.work(billing, r.Received)
 	r.work(billing, nil)
-	r.verify("1 of 2 messages of ORDERS were never received")
+	r.verify("1 of 2 messages of ORDERS was never received")
 }

@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/unibus/unibus/reports/history"
+	"github.com/unibus/unibus/reports/text"
 )
 
 // This file finds readers (consumers and watchers) that the application stopped or paused although a rule needs them.
@@ -48,7 +49,7 @@ func (e *ruleCheck) abandonedReaders(f *skipFinder) (found []Evidence) {
 		at := e.haltedAt(rd)
 		place := Place{At: at, Instance: rd.lastDelivery.Instance, Stream: rd.lastDelivery.Stream}
 		text := fmt.Sprintf("%s was stopped or paused at %s. %s on %s led to no message on %s.", rd, seconds(at),
-			counted(len(left), "later {message|messages}"), e.rule.Each, e.rule.LeadsTo)
+			text.Count(len(left), "later {message|messages}"), e.rule.Each, e.rule.LeadsTo)
 		found = append(found, Evidence{Place: place, Text: text})
 	}
 	return found

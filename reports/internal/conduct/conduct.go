@@ -3,12 +3,12 @@ package conduct
 import (
 	"cmp"
 	"fmt"
-	"regexp"
 	"slices"
 	"time"
 
 	"github.com/unibus/unibus/reports/history"
 	"github.com/unibus/unibus/reports/internal/semantics"
+	"github.com/unibus/unibus/reports/text"
 )
 
 // This package checks how the user's application behaved under faults, from the traffic that a proxy recorded between
@@ -37,20 +37,8 @@ type Finding struct {
 	Evidence []Evidence // one per occurrence
 }
 
-// numberForms matches a pair of singular and plural forms in [Finding.What].
-var numberForms = regexp.MustCompile(`\{([^|}]*)\|([^}]*)\}`)
-
 // Sentence describes the finding with its count, such as "2 messages were lost."
-func (f *Finding) Sentence() string { return counted(f.Count, f.What) + "." }
-
-// counted returns n followed by words, in which each {singular|plural} pair is replaced by the form that suits n.
-func counted(n int, words string) string {
-	form := "$2"
-	if n == 1 {
-		form = "$1"
-	}
-	return fmt.Sprintf("%d %s", n, numberForms.ReplaceAllString(words, form))
-}
+func (f *Finding) Sentence() string { return text.Count(f.Count, f.What) + "." }
 
 // Evidence describes one occurrence of a mistake.
 type Evidence struct {
@@ -112,7 +100,7 @@ func (f *Finding) add(at int64, format string, args ...any) { f.addAt(Place{At: 
 
 // addAt records an occurrence with its full place, so that package cause can link it to other failures.
 func (f *Finding) addAt(p Place, format string, args ...any) {
-	f.addEvidence(Evidence{Place: p, Text: fmt.Sprintf(format, args...)})
+	f.addEvidence(Evidence{Place: p, Text: text.Sprintf(format, args...)})
 }
 
 func (f *Finding) addEvidence(e Evidence) {

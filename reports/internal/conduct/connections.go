@@ -7,6 +7,7 @@ import (
 
 	"github.com/unibus/unibus/reports/history"
 	"github.com/unibus/unibus/reports/internal/semantics"
+	"github.com/unibus/unibus/reports/text"
 )
 
 // This file checks that clients reconnect, and that they keep up with their messages.
@@ -87,8 +88,9 @@ func (r *Run) Connections(servers int) (rep Report) {
 		}
 		if servers > 1 && len(conns.nodes.keys) == 1 && len(conns.longestDials) >= minFailedDials {
 			x := conns.longestDials[0]
-			single.addAt(placeOf(x), "%s failed to connect to %s %d times, starting at %s, and never tried the %s.", x.Instance,
-				x.Node, len(conns.longestDials), seconds(x.At), counted(servers-1, "other {server|servers}"))
+			single.addAt(placeOf(x),
+				"%s failed to connect to %s %d {time|times}, starting at %s, and never tried the %s.", x.Instance,
+				x.Node, len(conns.longestDials), seconds(x.At), text.Count(servers-1, "other {server|servers}"))
 		}
 	}
 	for _, x := range r.records(history.AppError) {
@@ -99,7 +101,7 @@ func (r *Run) Connections(servers int) (rep Report) {
 	}
 	rep.Examined = lostCount + single.Count + refused.Count
 	rep.Summary = fmt.Sprintf("%s lost. No instance stopped reconnecting, or tried only one server.",
-		counted(lostCount, "{connection was|connections were}"))
+		text.Count(lostCount, "{connection was|connections were}"))
 	return rep
 }
 
@@ -113,7 +115,7 @@ func (c *connections) describeDials() string {
 		return "It opened no connection to replace it."
 	}
 	last := c.dials[len(c.dials)-1]
-	return fmt.Sprintf("It then failed to connect %s, last at %s (%s).", counted(len(c.dials), "{time|times}"),
+	return fmt.Sprintf("It then failed to connect %s, last at %s (%s).", text.Count(len(c.dials), "{time|times}"),
 		seconds(last.At), last.Text)
 }
 
@@ -145,11 +147,11 @@ func (r *Run) SlowConsumers() (rep Report) {
 	for _, rd := range r.readers().all {
 		if first := rd.missed.first; rd.durable && first != nil && rd.lastDelivery.At-first.At > defaultAckWait {
 			behind.addAt(placeOf(rd.lastDelivery), "%s is %s behind at the end of the run, with %s.", rd,
-				seconds(rd.lastDelivery.At-first.At), counted(rd.missed.count, "pending {message|messages}"))
+				seconds(rd.lastDelivery.At-first.At), text.Count(rd.missed.count, "pending {message|messages}"))
 		}
 	}
 	rep.Examined = len(r.records(history.AppDeliver))
 	rep.Summary = fmt.Sprintf("%s delivered. Neither a server nor the application's log reported a slow consumer.",
-		counted(rep.Examined, "{message was|messages were}"))
+		text.Count(rep.Examined, "{message was|messages were}"))
 	return rep
 }

@@ -5,6 +5,7 @@ import (
 
 	"github.com/unibus/unibus/reports/history"
 	"github.com/unibus/unibus/reports/internal/semantics"
+	"github.com/unibus/unibus/reports/text"
 )
 
 // This file pairs each consumer delivery with the application's response, and checks that handlers
@@ -156,7 +157,7 @@ func (r *Run) AckWait() (rep Report) {
 		}
 	}
 	rep.Summary = fmt.Sprintf("%s acknowledged. Slow processing caused no redelivery, except around faults.",
-		counted(rep.Examined, "{delivery was|deliveries were}"))
+		text.Count(rep.Examined, "{delivery was|deliveries were}"))
 	return rep
 }
 

@@ -8,6 +8,7 @@ import (
 	"strconv"
 
 	"github.com/unibus/unibus/reports/history"
+	"github.com/unibus/unibus/reports/text"
 )
 
 // This file checks a rule that the user states about their application, such as "each message on orders.new (a cause)
@@ -138,15 +139,15 @@ func (r *Run) Effects(rule history.Rule, readBack ReadBack) (rep Report) {
 	}
 	rep.Summary = fmt.Sprintf(
 		"%d of %s had the expected effect by the end of the run. No lost effect was found.", withEffect,
-		counted(rep.Examined, "{message|messages}"))
+		text.Count(rep.Examined, "{message|messages}"))
 	if e.keylessCauses > 0 {
 		rep.Summary += fmt.Sprintf(" %s not checked because %s is missing.",
-			counted(e.keylessCauses, "{delivery was|deliveries were}"), rule.By)
+			text.Count(e.keylessCauses, "{delivery was|deliveries were}"), rule.By)
 	}
 	if undelivered > 0 {
 		rep.Summary += fmt.Sprintf(
 			" %s not delivered, and so not checked: still pending, or not selected by any consumer when stored.",
-			counted(undelivered, "stored {message was|messages were}"))
+			text.Count(undelivered, "stored {message was|messages were}"))
 	}
 	return rep
 }
@@ -159,8 +160,8 @@ func (e *ruleCheck) checkDelivered(findings ruleFindings, c *chain, acked *deliv
 	case effectCount > len(c.causes.keys) && !e.rule.OrMore: // OrMore allows several effects per cause
 		last := *c.effects.getOrCreate(c.effects.keys[effectCount-1])
 		e.addForMessage(findings.repeated, placeOf(c.firstDelivery).withTime(c.repeatedAt(last)), recordsOf(c.deliveries...),
-			"%s led to %d messages on %s. It was delivered %s.", name, effectCount, last.Subject,
-			counted(max(len(c.deliveries), 1), "{time|times}"))
+			"%s led to %d {message|messages} on %s. It was delivered %s.", name, effectCount, last.Subject,
+			text.Count(max(len(c.deliveries), 1), "{time|times}"))
 	case effectCount > 0 && c.ackedBeforeEffect(acked):
 		findings.ackedEarly.addAt(placeOf(acked.answer), "%s acknowledged %s, and published %s only %s later.",
 			acked.Instance, name, c.firstEffect.Subject, seconds(c.firstEffect.At-acked.answer.At))

@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/unibus/unibus/reports/history"
+	"github.com/unibus/unibus/reports/text"
 )
 
 // This file checks that the application makes progress. An idle application would pass every other
@@ -37,7 +38,7 @@ func (r *Run) Progress(instances []string) (rep Report) {
 	}
 	names := strings.Join(instances, ", ")
 	rep.Summary = fmt.Sprintf("%s handled %s after the first fault began.", names,
-		counted(rep.Examined, "{message or operation|messages and operations}"))
+		text.Count(rep.Examined, "{message or operation|messages and operations}"))
 	if rep.Examined == 0 {
 		rep.WhyInconclusive = names + " did no work during or after the faults: it received no message, and " +
 			"none of its publishes succeeded. Give it work with 'drive', or name it in 'checks.unjudged'."
@@ -79,7 +80,8 @@ func (r *Run) findStalledConsumers(rep *Report, isChecked func(*traffic) bool) {
 		// Blame the application only if it then had a fault-free grace period in which to recover.
 		if len(unacked) >= minOccurrences && r.hadGracePeriod(unacked[0].At, r.end) {
 			finding.addAt(placeOf(unacked[0].traffic),
-				"The consumer %s of %s acknowledged nothing after %s. It rejected %d deliveries, or let their AckWait expire.",
+				"The consumer %s of %s acknowledged nothing after %s. It rejected %d {delivery|deliveries}, or let their "+
+					"AckWait expire.",
 				consumer, unacked[0].Instance, seconds(unacked[0].At), len(unacked))
 		}
 	}
@@ -106,7 +108,7 @@ func (r *Run) findHungPublishers(rep *Report, isChecked func(*traffic) bool) {
 		// The process must still run, and have been silent for several of its usual pauses plus a grace period.
 		if unanswered && regular && r.processOf(last).endedBy == "" &&
 			r.hadGracePeriod(last.At+minOccurrences*usualPause, r.end) {
-			finding.addAt(placeOf(last), "%s It had published %d times on %s, and never did again.",
+			finding.addAt(placeOf(last), "%s It had published %d {time|times} on %s, and never did again.",
 				describePublish(last), len(*publishes), family)
 		}
 	}

@@ -6,6 +6,7 @@ import (
 
 	"github.com/unibus/unibus/reports/history"
 	"github.com/unibus/unibus/reports/internal/semantics"
+	"github.com/unibus/unibus/reports/text"
 )
 
 // This file finds messages that were lost because the application did not retry a failed publish.
@@ -87,14 +88,14 @@ func (r *Run) Publishes() (rep Report) {
 		"{request|requests} {was|were} accepted although the message was never sent", fixAnswerLast), delegated.requests)
 	rep.Examined = len(messages)
 	rep.Summary = fmt.Sprintf("%s published, and none is known to be lost. %s retried after getting no ack.",
-		counted(len(messages), "{message was|messages were}"), counted(retried, "{was|were}"))
+		text.Count(len(messages), "{message was|messages were}"), text.Count(retried, "{was|were}"))
 	if callerTold > 0 {
 		rep.Summary += fmt.Sprintf(" %s.",
-			counted(callerTold, "failed, and so did the {request that caused it|requests that caused them}"))
+			text.Count(callerTold, "failed, and so did the {request that caused it|requests that caused them}"))
 	}
 	if unchecked > 0 {
 		rep.Summary += fmt.Sprintf(" %s not checked, because the instance was stopped before it had time to retry.",
-			counted(unchecked, "{was|were}"))
+			text.Count(unchecked, "{was|were}"))
 	}
 	return rep
 }

@@ -7,6 +7,7 @@ import (
 
 	"github.com/unibus/unibus/reports/history"
 	"github.com/unibus/unibus/reports/internal/semantics"
+	"github.com/unibus/unibus/reports/text"
 )
 
 // This file finds readers that receive nothing more after a fault.
@@ -201,7 +202,7 @@ func (r *Run) Readers(mustReceive bool) (rep Report) {
 			how, stop := r.endingOf(rd)
 			if how == stoppedUnderFault {
 				stopped.addAt(placeOf(rd.lastDelivery).withTime(stop.At), "%s was stopped at %s. It did not receive %s.", rd,
-					seconds(stop.At), counted(rd.missed.count, "later {message|messages}"))
+					seconds(stop.At), text.Count(rd.missed.count, "later {message|messages}"))
 				rep.Examined++ // otherwise a run with no other reader would omit the claim, and the warning with it
 				continue
 			}
@@ -220,7 +221,7 @@ func (r *Run) Readers(mustReceive bool) (rep Report) {
 			continue
 		}
 		text := fmt.Sprintf("%s got its last message at %s. It did not receive %s.", rd, seconds(rd.lastDelivery.At),
-			counted(rd.missed.count, "later {message|messages}"))
+			text.Count(rd.missed.count, "later {message|messages}"))
 		if c.stream != "" && lastPullAt[c] > 0 {
 			text += " Its last pull was at " + seconds(lastPullAt[c]) + "."
 		}
@@ -231,7 +232,7 @@ func (r *Run) Readers(mustReceive bool) (rep Report) {
 		}
 	}
 	rep.Summary = fmt.Sprintf("%s checked. No fault was found to stop their deliveries.",
-		counted(rep.Examined, "{subscription, consumer or watcher was|subscriptions, consumers or watchers were}"))
+		text.Count(rep.Examined, "{subscription, consumer or watcher was|subscriptions, consumers or watchers were}"))
 	return rep
 }
 

@@ -8,6 +8,7 @@ import (
 
 	"github.com/unibus/unibus/reports/history"
 	"github.com/unibus/unibus/reports/internal/semantics"
+	"github.com/unibus/unibus/reports/text"
 )
 
 // This file checks the application end to end, by the requests that it accepted.
@@ -279,7 +280,7 @@ func (r *Run) compareEffects(rep *Report, printed map[string]uint64, driver stri
 			continue
 		}
 		if printed[value] > req.attempts && expect != AtLeastOnce {
-			report(twice, req.first, fmt.Sprintf("is there %d times in the output of 'verify'.", printed[value]))
+			report(twice, req.first, text.Sprintf("is there %d {time|times} in the output of 'verify'.", printed[value]))
 		}
 		if req.accepted == nil {
 			refused++
@@ -294,8 +295,8 @@ func (r *Run) compareEffects(rep *Report, printed map[string]uint64, driver stri
 		}
 	}
 	rep.Summary = fmt.Sprintf("%s accepted, and each took effect %s. %s not accepted.",
-		counted(rep.Examined, "{request was|requests were}"), strings.ReplaceAll(string(expect), "-", " "),
-		counted(refused, "{was|were}"))
+		text.Count(rep.Examined, "{request was|requests were}"), strings.ReplaceAll(string(expect), "-", " "),
+		text.Count(refused, "{was|were}"))
 }
 
 // lastSeen returns where a request's value was last seen. If that is an acked publish, the place has no

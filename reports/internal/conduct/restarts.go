@@ -6,6 +6,7 @@ import (
 
 	"github.com/unibus/unibus/reports/history"
 	"github.com/unibus/unibus/reports/internal/semantics"
+	"github.com/unibus/unibus/reports/text"
 )
 
 // This file checks the user's application for exits with an error. Exiting during a fault and being restarted is a
@@ -49,7 +50,7 @@ func (r *Run) Restarts(allowed int) (rep Report) {
 		}
 	}
 	rep.Summary = fmt.Sprintf("%d of %s happened during a fault, and the instance then restarted and worked again.",
-		restarted.Count, counted(rep.Examined, "{exit|exits} with an error"))
+		restarted.Count, text.Count(rep.Examined, "{exit|exits} with an error"))
 	return rep
 }
 

@@ -13,6 +13,7 @@ import (
 	"github.com/anishathalye/porcupine"
 
 	"github.com/unibus/unibus/reports/history"
+	"github.com/unibus/unibus/reports/text"
 )
 
 // Never is the return of an operation without an answer.
@@ -139,8 +140,8 @@ func (st *Step) read(s state) (bool, state) {
 // firstImpossible finds the first answer up to which the operations on the key cannot be ordered.
 // Operations that had not returned by then are pending: reads are left out, writes may have taken
 // effect. A prefix of a linearizable history is linearizable, so bisection finds the answer.
-func firstImpossible(steps []Step, at piece, left time.Duration) (text string, ops []*history.Op) {
-	text = fmt.Sprintf("its %d operations cannot be ordered", len(steps))
+func firstImpossible(steps []Step, at piece, left time.Duration) (why string, ops []*history.Op) {
+	why = text.Sprintf("its %d {operation|operations} cannot be ordered", len(steps))
 	deadline := time.Now().Add(max(min(left, prefixSearch), time.Second))
 	rets := returns(at.steps)
 	lo, hi := 0, len(rets)-1
@@ -153,16 +154,16 @@ func firstImpossible(steps []Step, at piece, left time.Duration) (text string, o
 		case porcupine.Ok:
 			lo = mid + 1
 		default:
-			return text, nil
+			return why, nil
 		}
 	}
 	if hi < 0 {
-		return text, nil
+		return why, nil
 	}
 	st := rets[hi]
 	all := returns(steps)
 	n := slices.IndexFunc(all, func(r Step) bool { return r.Op == st.Op }) + 1
-	return fmt.Sprintf("the first %d of %d answers cannot be ordered; the last of them is %s", n, len(all), st),
+	return text.Sprintf("the first %d of %d {answer|answers} cannot be ordered; the last of them is %s", n, len(all), st),
 		lastWriteBefore(steps, st)
 }
 

@@ -108,7 +108,8 @@ func (m *model) resolveAtomicBatch(b *batch) {
 		acksWholeBatch := b.sentCompletely() && ack.Count == uint64(len(stored)) && ack.Seq >= ack.Count
 		// If the ack is wrong, report that, and assume nothing about what was stored.
 		if !m.requireForStream(ack.Stream, batchVoid.as("count-differs"), acksWholeBatch, ops(b.commit),
-			"Stream %s acknowledged %d messages of the batch %s, of which the client had sent %d.", ack.Stream, ack.Count,
+			"Stream %s acknowledged %d {message|messages} of the batch %s, of which the client had sent %d.", ack.Stream,
+			ack.Count,
 			b.id, len(stored)) {
 			outcome.tookEffect = maybe
 			outcome.applied.To = forever

@@ -280,7 +280,7 @@ func (c *consumer) checkMaxDeliver(d *delivery, earlier []*delivery) {
 	if during := span(from, d.sent.To); c.configs.always(during, (*consumerConfig).HasMaxDeliver) {
 		withinLimit := c.configs.ever(during, func(x *consumerConfig) bool { return n <= x.MaxDeliver })
 		c.require(deliveredTooOften, withinLimit, []*history.Op{d.op},
-			"%v delivered sequence %d %d times, more than its max_deliver.", c, d.seq, n)
+			"%v delivered sequence %d %d {time|times}, more than its max_deliver.", c, d.seq, n)
 	}
 }
 
@@ -354,6 +354,7 @@ func (c *consumer) checkMaxAckPending(d *delivery, unacked []*delivery) []*deliv
 	})
 	hasRoom := c.configs.ever(d.sent, func(x *consumerConfig) bool { return len(unacked) < x.MaxAckPending })
 	c.require(deliveredTooSoon.as("max-ack-pending"), hasRoom, []*history.Op{d.op},
-		"%v delivered sequence %d with %d messages unacknowledged, beyond its max_ack_pending.", c, d.seq, len(unacked))
+		"%v delivered sequence %d with %d {message|messages} unacknowledged, beyond its max_ack_pending.", c, d.seq,
+		len(unacked))
 	return append(unacked, d)
 }

@@ -7,6 +7,7 @@ import (
 
 	"github.com/unibus/unibus/reports/history"
 	"github.com/unibus/unibus/reports/internal/semantics"
+	"github.com/unibus/unibus/reports/text"
 )
 
 // This file defines the consumer rules, and checks consumer info responses against the entries,
@@ -194,7 +195,7 @@ func (c *consumer) checkAckFloor(info consumerInfo) {
 			continue
 		}
 		mayBeDone := c.mayBeDoneSince(e, info.answeredAt) <= info.answeredAt || c.mayHaveExhausted(e, info)
-		attempts := fact{text: fmt.Sprintf("%d times", len(c.deliveriesBySeq[e.seq]))}
+		attempts := fact{text: text.Sprintf("%d {time|times}", len(c.deliveriesBySeq[e.seq]))}
 		if len(c.deliveriesBySeq[e.seq]) == 0 {
 			attempts.id = "no-attempt"
 		}
@@ -253,9 +254,9 @@ func (c *consumer) checkNumPending(info consumerInfo) {
 		least-- // the info does not count a message that is being delayed
 	}
 	c.require(consumerMiscounted.as("pending-low"), info.Pending >= least, ops(info.call),
-		"%v has a num_pending of %d, but at least %d messages wait for it.", c, info.Pending, least)
+		"%v has a num_pending of %d, but at least %d {message|messages} {waits|wait} for it.", c, info.Pending, least)
 	c.require(consumerMiscounted.as("pending-high"), info.Pending <= most, ops(info.call),
-		"%v has a num_pending of %d, but at most %d messages wait for it.", c, info.Pending, most)
+		"%v has a num_pending of %d, but at most %d {message|messages} {waits|wait} for it.", c, info.Pending, most)
 }
 
 // lostDeliveries returns how many of the deliveries that the info counts no client received.
@@ -292,7 +293,8 @@ func (c *consumer) checkNoneSkipped(info consumerInfo, lost int) {
 	}
 	if len(missing) > lost {
 		c.require(consumerSkipped.as("never-delivered"), false, ops(missing[0].publish, info.call),
-			"%v never delivered %d messages from sequence %d on, and only %d deliveries were lost on their way.", c,
+			"%v never delivered %d {message|messages} from sequence %d on, and only %d {delivery|deliveries} {was|were} lost "+
+				"on {its|their} way.", c,
 			len(missing), missing[0].seq, lost)
 	}
 }
@@ -306,11 +308,12 @@ func (c *consumer) checkAckCounts(info consumerInfo, lost int) {
 		}
 	}
 	c.require(consumerMiscounted.as("ack-pending-high"), info.AckPending <= len(unacked)+lost, ops(info.call),
-		"%v has a num_ack_pending of %d, but at most %d messages lack their ack.", c, info.AckPending, len(unacked)+lost)
+		"%v has a num_ack_pending of %d, but at most %d {message|messages} {lacks its|lack their} ack.", c, info.AckPending,
+		len(unacked)+lost)
 	// A message that has reached max_deliver may still count as redelivered, but no longer awaits an ack.
 	plausible := info.Redelivered <= info.AckPending || c.ever((*consumerConfig).HasMaxDeliver)
 	c.require(consumerMiscounted.as("redelivered-high"), plausible, ops(info.call),
-		"%v has a num_redelivered of %d, but awaits only %d acks.", c, info.Redelivered, info.AckPending)
+		"%v has a num_redelivered of %d, but awaits only %d {ack|acks}.", c, info.Redelivered, info.AckPending)
 }
 
 // checkProgress checks that the consumer responded during the audit, and that it did not stop
@@ -354,12 +357,12 @@ func (c *consumer) checkStillDelivering(last consumerInfo) {
 		return
 	}
 	c.require(consumerStalled.as("no-delivery"), last.Pending == 0 || !silent, ops(last.call),
-		"%v delivers nothing more, although it has %d messages pending.", c, last.Pending)
+		"%v delivers nothing more, although it has %d {message|messages} pending.", c, last.Pending)
 	// The stream may no longer have the unacknowledged messages if its past is unknown: after a restore, a deletion that
 	// may have failed, or a fault that may have destroyed its data.
 	overdue := silent && awaitsAcks && last.Pending == 0 && !c.stream.mayHaveUnknownPast
 	c.require(consumerStalled.as("no-redelivery"), !overdue, ops(last.call),
-		"%v awaits %d acks, but does not deliver their messages again.", c, last.AckPending)
+		"%v awaits %d {ack|acks}, but does not deliver {its message|their messages} again.", c, last.AckPending)
 }
 
 // redeliveryDueBy returns the time by which every unacknowledged message that was delivered by the

@@ -53,7 +53,7 @@ func (c *consumer) compareReplicas(replicas []history.Replica) {
 	for _, r := range replicas {
 		// require reports a violation of the rule if the condition is false, and returns the condition.
 		if !c.require(consumerDiverged.as("replica-count"), r.Replicas == len(replicas), nil,
-			"%v is on %d nodes, but %s counts %d replicas.", c, len(replicas), r.Node, r.Replicas) {
+			"%v is on %d {node|nodes}, but %s counts %d {replica|replicas}.", c, len(replicas), r.Node, r.Replicas) {
 			return
 		}
 		state, ok := parseConsumerState(r.Digest)

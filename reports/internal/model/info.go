@@ -170,16 +170,17 @@ func (s *stream) checkState(r *read) bool {
 	}
 	if !s.require(wrongState.as("deleted-count"),
 		state.Msgs == 0 || state.Msgs+state.NumDeleted == int64(state.Last-state.First+1), evidence,
-		"%v counts %d messages and %d deleted ones from sequence %d to %d.", s, state.Msgs, state.NumDeleted, state.First,
+		"%v counts %d {message|messages} and %d deleted {one|ones} from sequence %d to %d.", s, state.Msgs, state.NumDeleted,
+		state.First,
 		state.Last) {
 		return false
 	}
 	if !s.require(wrongState.as("message-count"), expected.msgs.Has(state.Msgs), evidence,
-		"%v counts %d messages, and holds from %d to %d.", s, state.Msgs, expected.msgs.Least, expected.msgs.Most) {
+		"%v counts %d {message|messages}, and holds from %d to %d.", s, state.Msgs, expected.msgs.Least, expected.msgs.Most) {
 		return false
 	}
 	if !s.require(wrongState.as("byte-count"), expected.bytes.Has(state.Bytes), evidence,
-		"%v counts %d bytes, and holds from %d to %d.", s, state.Bytes, expected.bytes.Least, expected.bytes.Most) {
+		"%v counts %d {byte|bytes}, and holds from %d to %d.", s, state.Bytes, expected.bytes.Least, expected.bytes.Most) {
 		return false
 	}
 	if !s.checkLimit(r, semantics.MaxMsgs, state.Msgs) {
@@ -231,7 +232,8 @@ func (s *stream) checkSubjectCounts(r *read) bool {
 			continue
 		}
 		if !s.require(wrongState.as("subject-count"), allowed.Has(n) && history.Matches(q.Filter, subject), ops(r.call),
-			"%v counts %d messages of the subject %s, and holds from %d to %d.", s, n, subject, allowed.Least, allowed.Most) {
+			"%v counts %d {message|messages} of the subject %s, and holds from %d to %d.", s, n, subject, allowed.Least,
+			allowed.Most) {
 			return false
 		}
 		if !s.checkLimit(r, semantics.MaxPerSubject, n) {

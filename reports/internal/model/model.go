@@ -1,13 +1,13 @@
 package model
 
 import (
-	"fmt"
 	"slices"
 	"strings"
 	"time"
 
 	"github.com/unibus/unibus/reports/history"
 	"github.com/unibus/unibus/reports/internal/semantics"
+	"github.com/unibus/unibus/reports/text"
 	"github.com/unibus/unibus/sut/base/release"
 )
 
@@ -226,7 +226,7 @@ func (m *model) requireForStream(streamName string, checked ruleOrWay, holds boo
 			args[i] = object.title(v.At)
 		}
 	}
-	v.Text = fmt.Sprintf(format, args...)
+	v.Text = text.Sprintf(format, args...)
 	m.report.Violations = append(m.report.Violations, v)
 	return false
 }

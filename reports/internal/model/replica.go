@@ -56,7 +56,7 @@ func (s *stream) checkReplicas() {
 		}
 		slices.Sort(contexts)
 		s.require(ackedMissing.as("too-few"), false, nil,
-			"%v has a replica on %s with %d of the %d messages that nothing removed.%s", s,
+			"%v has a replica on %s with %d of the %d {message|messages} that nothing removed.%s", s,
 			report.Node, report.Msgs, len(required), strings.Join(slices.Compact(contexts), ""))
 	}
 }

@@ -111,7 +111,7 @@ func (s *stream) checkFiredAtMostOnce(sch schedule) {
 			rule = scheduleTwice.as("twice")
 		}
 		s.require(rule, n == 1, append(ops(sch.publish), evidenceFor(sch.firings[n-1])...),
-			"%v fired the schedule %q %d times.%s", s, sch.publish.Wire.Data, n, s.crashHint(sch.firings[0]))
+			"%v fired the schedule %q %d {time|times}.%s", s, sch.publish.Wire.Data, n, s.crashHint(sch.firings[0]))
 	}
 }
 

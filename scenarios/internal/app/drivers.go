@@ -12,6 +12,7 @@ import (
 	"sync"
 	"syscall"
 
+	"github.com/unibus/unibus/reports/text"
 	"github.com/unibus/unibus/scenarios/internal/app/drive"
 	"github.com/unibus/unibus/sut/base/await"
 	"github.com/unibus/unibus/sut/base/proc"
@@ -94,8 +95,9 @@ func (g *Runner) runDrivers(ctx context.Context) error {
 		skipped, err := ds.requests[i].Work(ctx, g.env)
 		if skipped > 0 {
 			// The report lists the skipped requests as not checked.
-			notExamined(g.env.Recorder, fmt.Sprintf("%d requests of '%s': they were not sent, because too many "+
-				"earlier requests were still waiting for a response.", skipped, ds.requests[i].Name))
+			notExamined(g.env.Recorder,
+				text.Sprintf("%d {request|requests} of '%s': {it was|they were} not sent, because too many "+
+					"earlier requests were still waiting for a response.", skipped, ds.requests[i].Name))
 		}
 		return err
 	})

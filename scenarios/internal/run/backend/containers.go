@@ -6,6 +6,7 @@ import (
 
 	"github.com/unibus/unibus/docker"
 	"github.com/unibus/unibus/docker/hosts"
+	"github.com/unibus/unibus/reports/text"
 	"github.com/unibus/unibus/scenarios/internal/base/machine"
 	"github.com/unibus/unibus/sut/cluster"
 	"github.com/unibus/unibus/sut/cluster/program"
@@ -64,5 +65,6 @@ func sweepEngine(ctx context.Context, runID string) (string, error) {
 	if err != nil || swept.Containers+swept.Networks+swept.Volumes == 0 {
 		return "", err
 	}
-	return fmt.Sprintf("%d containers, %d networks, %d volumes", swept.Containers, swept.Networks, swept.Volumes), nil
+	return text.Sprintf("%d {container|containers}, %d {network|networks}, %d {volume|volumes}", swept.Containers,
+		swept.Networks, swept.Volumes), nil
 }
