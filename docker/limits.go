@@ -25,14 +25,14 @@ const exhaustBound = 30 * time.Second
 // cgroupsUnavailable returns why the daemon's resources cannot be limited, or "".
 func cgroupsUnavailable() string {
 	if why := engineIsolationReason(); why != "" {
-		return why + ": the agent has no access to its control groups"
+		return why + ": the agent has no access to its cgroups"
 	}
 	for _, at := range []string{"memory", "cgroup.controllers"} {
 		if _, err := os.Stat(filepath.Join(hostCgroups, at)); err == nil {
 			return ""
 		}
 	}
-	return "this host has no memory control groups in " + hostCgroups
+	return "this host has no memory cgroups in " + hostCgroups
 }
 
 // ExhaustMemory implements cluster.MemoryLimited. The engine reports the kill much later than the

@@ -59,7 +59,7 @@ func (m measurement) judgeReset() finding {
 	f := m.judge(resets == len(m.dials) && counted >= uint64(len(m.dials)), m.answeredDials() < len(m.dials))
 	f.figures["dials_reset"] = float64(resets)
 	f.detail = fmt.Sprintf(
-		"rules in force: %v; packets answered with RST: %d in, %d out; connection attempts reset: %d of %d",
+		"rules active: %v; packets answered with RST: %d in, %d out; connection attempts reset: %d of %d",
 		m.present(), m.after.SeenIn, m.after.SeenOut, resets, len(m.dials))
 	return f
 }
@@ -72,7 +72,7 @@ func (m measurement) judgeHalfOpen() finding {
 	f := m.judge(allDead && answered == len(m.dials), answered < len(m.dials))
 	f.figures["connections"], f.figures["probes"] = float64(m.after.Connections), float64(m.after.Probes)
 	f.figures["unanswered"] = float64(m.after.Unanswered)
-	f.detail = fmt.Sprintf("rules in force: %v; connections cut off: %d; packets dropped: %d in, %d out; "+
+	f.detail = fmt.Sprintf("rules active: %v; connections cut off: %d; packets dropped: %d in, %d out; "+
 		"test connections without an answer: %d of %d; new connections: %d of %d",
 		m.present(), m.after.Connections, m.after.DroppedIn, m.after.DroppedOut,
 		m.after.Unanswered, m.after.Probes, answered, len(m.dials))
@@ -192,7 +192,7 @@ func (m measurement) judgeService() finding {
 	counted := m.after.DroppedOut + m.after.DroppedIn - m.before.DroppedOut - m.before.DroppedIn
 	f := m.judge(m.answered == 0 && counted >= uint64(m.attempts), m.answered < m.attempts) //nolint:gosec // not negative
 	f.figures["tried"], f.figures["answered"] = float64(m.attempts), float64(m.answered)
-	f.detail = fmt.Sprintf("rules in force: %v; packets dropped: %d in, %d out; attempts answered: %d of %d",
+	f.detail = fmt.Sprintf("rules active: %v; packets dropped: %d in, %d out; attempts answered: %d of %d",
 		m.present(), m.after.DroppedIn, m.after.DroppedOut, m.answered, m.attempts)
 	return f
 }

@@ -15,9 +15,9 @@ var (
 	ErrUnsupported = errors.New("the backend does not support this fault")
 	ErrNoMatch     = errors.New("no node matches the selector")
 
-	ErrAlreadyInForce = errors.New("the fault was in force before it was injected")
-	ErrNotInForce     = errors.New("the fault was not in force")
-	ErrNotHealed      = errors.New("the fault was still in force after it was healed")
+	ErrAlreadyInForce = errors.New("the fault was active before it was injected")
+	ErrNotInForce     = errors.New("the fault did not take effect")
+	ErrNotHealed      = errors.New("the fault was still active after it was healed")
 	ErrOthersHit      = errors.New("the fault hit a node that is no victim")
 )
 

@@ -140,7 +140,7 @@ func (i *Injector) waitInForce(ctx context.Context, f Fault, began time.Time) er
 	o, err := i.poll(ctx, bound.Done(), f, func(o Observation) bool { return o.InForce })
 	switch {
 	case ctx.Err() != nil:
-		return fmt.Errorf("wait until %s is in force: %w", f.Name(), ctx.Err())
+		return fmt.Errorf("wait until %s is active: %w", f.Name(), ctx.Err())
 	case err != nil:
 		return notProbed(i.report, f, o, ErrNotInForce, err, time.Since(began))
 	case !o.InForce:

@@ -221,7 +221,7 @@ func (m measurement) judgeImpaired(i agent.Impairment) finding {
 	} {
 		f.figures[k] = float64(v)
 	}
-	f.detail = fmt.Sprintf("rules in force: %v (%s); of %.0f datagrams: %s", m.present(), m.after.Via, m.udp.sent, words)
+	f.detail = fmt.Sprintf("rules active: %v (%s); of %.0f datagrams: %s", m.present(), m.after.Via, m.udp.sent, words)
 	return f
 }
 

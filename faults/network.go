@@ -316,7 +316,7 @@ func (m measurement) judgeDropped() finding {
 	answered := m.answeredDials()
 	counted := m.after.DroppedOut - m.before.DroppedOut
 	f := m.judge(answered == 0 && counted >= uint64(len(m.dials)), answered < len(m.dials))
-	f.detail = fmt.Sprintf("rules in force: %v; packets dropped: %d in, %d out; connection attempts answered: %d of %d",
+	f.detail = fmt.Sprintf("rules active: %v; packets dropped: %d in, %d out; connection attempts answered: %d of %d",
 		m.present(), m.after.DroppedIn, m.after.DroppedOut, answered, len(m.dials))
 	return f
 }

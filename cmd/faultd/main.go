@@ -42,7 +42,7 @@ func run(args []string, stdin io.Reader, stdout, stderr io.Writer) int {
 		"`names` of the programs that may be the node's daemon, separated by commas")
 	dataDir := fs.String("data-dir", "", "the node's data `directory`; required for faults on files")
 	cgroups := fs.String("cgroups", "",
-		"`directory` of the host's control groups; required for limits on CPU, threads and memory")
+		"`directory` of the host's cgroups; required for limits on CPU, threads and memory")
 	showVersion := fs.Bool("version", false, "print the version and exit")
 	switch err := fs.Parse(args); {
 	case errors.Is(err, flag.ErrHelp):

@@ -88,7 +88,7 @@ func TestExitCodes(t *testing.T) {
 		{"user set-role alice --nkey-file " + private, exitUsage, "want 2 argument"},
 		{"user list " + nobody + " --nkey-file " + private, exitFailed, "no node could be reached"},
 		{"user list " + nobody + " --cert x --nkey-file " + private, exitFailed, "without its key"},
-		{"user list " + nobody + " --ca /nowhere --nkey-file " + private, exitFailed, "read the authorities"},
+		{"user list " + nobody + " --ca /nowhere --nkey-file " + private, exitFailed, "read the CA certificates"},
 		{"role put r --stream S --nkey-file " + private, exitUsage, "want STREAM=consume"},
 		{"role put r --bucket B --nkey-file " + private, exitUsage, "want BUCKET=read"},
 		{"role put r --file x --publish a --nkey-file " + private, exitUsage, "exclude each other"},

@@ -24,7 +24,7 @@ const flagExiting = 0x4
 // there would hit more than the daemon.
 func daemonGroup(root string, pid int, controller string) (dir string, v2 bool, err error) {
 	if root == "" {
-		return "", false, agent.Unsupported("the agent has no access to the host's control groups")
+		return "", false, agent.Unsupported("the agent has no access to the host's cgroups")
 	}
 	path, v2, err := groupOf(pid, controller)
 	if err != nil {
@@ -35,7 +35,7 @@ func daemonGroup(root string, pid int, controller string) (dir string, v2 bool, 
 		return "", v2, err
 	}
 	if path == own || path == "/" || strings.Contains(path, "..") {
-		return "", v2, agent.Unsupported("the daemon has no control group of its own: it is in %s", path)
+		return "", v2, agent.Unsupported("the daemon has no cgroup of its own: it is in %s", path)
 	}
 	if v2 {
 		return filepath.Join(root, path), v2, nil
@@ -47,18 +47,18 @@ func daemonGroup(root string, pid int, controller string) (dir string, v2 bool, 
 func groupOf(pid int, controller string) (path string, v2 bool, err error) {
 	process, err := procfs.NewProc(pid)
 	if err != nil {
-		return "", false, fmt.Errorf("read control groups of process %d: %w", pid, err)
+		return "", false, fmt.Errorf("read cgroups of process %d: %w", pid, err)
 	}
 	groups, err := process.Cgroups()
 	if err != nil {
-		return "", false, fmt.Errorf("read control groups of process %d: %w", pid, err)
+		return "", false, fmt.Errorf("read cgroups of process %d: %w", pid, err)
 	}
 	if s, err := process.Stat(); err != nil || s.Flags&flagExiting != 0 {
 		return "", false, errNotRunning // version 1 shows it in the root group
 	}
 	path, v2, ok := findGroup(groups, controller)
 	if !ok {
-		return "", v2, agent.Unsupported("the process has no control group for %s", controller)
+		return "", v2, agent.Unsupported("the process has no cgroup for %s", controller)
 	}
 	return path, v2, nil
 }
@@ -81,7 +81,7 @@ func findGroup(groups []procfs.Cgroup, controller string) (path string, v2, ok b
 func writeGroup(dir, file, value string) error {
 	err := os.WriteFile(filepath.Join(dir, file), []byte(value), 0)
 	if errors.Is(err, fs.ErrPermission) || errors.Is(err, unix.EROFS) {
-		return agent.Unsupported("the agent may not change the daemon's control group: %v", err)
+		return agent.Unsupported("the agent may not change the daemon's cgroup: %v", err)
 	}
 	return groupGone(err)
 }
@@ -107,7 +107,7 @@ func parseLimit(s string) (uint64, error) {
 	}
 	n, err := strconv.ParseUint(s, 10, 64)
 	if err != nil {
-		return 0, fmt.Errorf("read limit of a control group: %w", err)
+		return 0, fmt.Errorf("read limit of a cgroup: %w", err)
 	}
 	return n, nil
 }

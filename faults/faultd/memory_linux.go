@@ -103,7 +103,7 @@ func openGroup(dir string) (g *memoryGroup, err error) {
 		}
 		f, err := os.OpenFile(filepath.Join(dir, name), flag, 0)
 		if err != nil {
-			return nil, errors.Join(fmt.Errorf("open the daemon's control group: %w", err), g.close())
+			return nil, errors.Join(fmt.Errorf("open the daemon's cgroup: %w", err), g.close())
 		}
 		*at[i] = f
 	}

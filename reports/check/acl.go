@@ -131,8 +131,8 @@ func bound(n int) string {
 
 func (c ACL) corruptions() []Corruption {
 	return []Corruption{
-		{"allow-forbidden", Fail, CodeForbidden, "a refused attempt that can be judged", c.invertAttempt(history.Failed)},
-		{"refuse-allowed", Fail, CodeWronglyRefused, "an allowed attempt that can be judged", c.invertAttempt(history.OK)},
+		{"allow-forbidden", Fail, CodeForbidden, "a refused attempt that can be checked", c.invertAttempt(history.Failed)},
+		{"refuse-allowed", Fail, CodeWronglyRefused, "an allowed attempt that can be checked", c.invertAttempt(history.OK)},
 	}
 }
 

@@ -36,7 +36,7 @@ const FigureRedeliveries = "redeliveries_due"
 
 // appPromises say what NATS leaves to an application.
 var appPromises = map[Aspect]string{
-	AppDuplicates: "JetStream recognises a repeated message only by its Nats-Msg-Id, within the duplicate window.",
+	AppDuplicates: "JetStream recognises a duplicate message only by its Nats-Msg-Id, within the duplicate window.",
 	AppPublishes:  "JetStream promises to keep a message only once it has acknowledged the publish.",
 	AppFollows:    "JetStream delivers at least once, and not again after an ack. The rule is the experiment's own.",
 	AppAckWait:    "JetStream delivers a message again when AckWait passes without an ack or an in-progress.",

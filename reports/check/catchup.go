@@ -76,7 +76,8 @@ func (c CatchUp) judge(h *history.History) (judgement, error) {
 	}
 	notCopied := newViolation(codeNotCopied, "", "")
 	notCopied.count = excused[ledger.NotCopied]
-	notCopied.reason = fmt.Sprintf("%s lacks %s of %s, which the origin may have removed before the copy caught up.",
+	notCopied.reason = fmt.Sprintf("%s lacks %s of %s, which the origin may have removed before the mirror or source "+
+		"caught up.",
 		c.Target, text.Count(notCopied.count, "{message|messages}"), origins)
 	twice, afterCrash := judgeRecopies(s)
 	return judgement{
@@ -96,9 +97,10 @@ func (c CatchUp) judge(h *history.History) (judgement, error) {
 // message.
 func judgeMissing(s *ledger.Stream, origins string, copied int) (skipped, behind *violation) {
 	skipped = newViolation(CodeSkipped, promiseCopy,
-		"{message|messages} of %s {is|are} missing from its copy %s, which has later ones", origins, s.Target)
+		"{message|messages} of %s {is|are} missing from %s, which mirrors or sources it and has later ones", origins,
+		s.Target)
 	behind = newViolation(CodeBehind, promiseCopy,
-		"{message|messages} of %s never arrived in its copy %s, which stopped before {it|them}",
+		"{message|messages} of %s never arrived in %s, which mirrors or sources it and stopped before {it|them}",
 		origins, s.Target)
 	// highest has the last position in the origin that arrived over each link.
 	highest := map[*ledger.Link]int{}

@@ -169,16 +169,16 @@ const (
 	promiseQuorum = "NATS (JetStream documentation, clustering): without a quorum of its replicas a stream accepts " +
 		"no writes."
 	promiseErrors = "unibus (daemon documentation): without a quorum clients get a clear error within seconds."
-	promiseAvail  = "The scenario's own bound: a cluster with a quorum serves unaffected clients within the " +
+	promiseAvail  = "The scenario's own limit: a cluster with a quorum serves unaffected clients within the " +
 		"stated time."
 	promiseHealth = "unibus (daemon documentation, health): /healthz answers 200 only on a node that can serve, " +
 		"and otherwise says why."
 	promiseLive     = "unibus (daemon documentation, health): the endpoint answers 200 while its condition holds."
 	promiseConverge = "unibus (daemon documentation, cold start): in every start order all nodes become ready, " +
 		"and all buckets get a leader, current replicas and the same contents."
-	promiseRecovery = "The scenario's own bound: after each fault all nodes become ready, and all replicas are current " +
+	promiseRecovery = "The scenario's own limit: after each fault all nodes become ready, and all replicas are current " +
 		"and the same."
-	promiseFault = "This harness: every fault is measured absent, in force and gone again, and leaves other nodes " +
+	promiseFault = "This harness: every fault is measured absent, active and gone again, and leaves other nodes " +
 		"alone."
 	promiseConsumer = "NATS (JetStream documentation, consumers): a consumer delivers every matching message at " +
 		"least once, " +
@@ -189,10 +189,10 @@ const (
 		"connections."
 	promiseMetadata = "NATS (JetStream documentation, clustering): the meta group replicates the streams and their " +
 		"configurations. A stream exists until a client deletes it."
-	promiseMeasured = "The scenario's own bound: measured figures are within the stated bounds."
+	promiseMeasured = "The scenario's own limit: measured figures are within the stated limits."
 	promiseAccess   = "unibus (daemon documentation, users and access): every user has exactly the permissions of " +
 		"its role and rooms. " +
-		"A change is in force on a node once that node has confirmed it, also after a restart."
+		"A change is applied on a node once that node has confirmed it, also after a restart."
 	promiseAudit = "unibus (daemon documentation, audit trail): every change of users, roles, rooms, members and " +
 		"settings is recorded once, with its author."
 	promiseEffect = "unibus (daemon documentation, users and access): a change is in effect on every node that " +
@@ -202,6 +202,6 @@ const (
 		"another key is refused."
 	promiseAPI = "unibus (documentation of the control API): each request has the effect and the answer that are " +
 		"described there, whichever node takes it."
-	promiseMoved = "The scenario's own bound: another node serves every client again, without a restart of the " +
+	promiseMoved = "The scenario's own limit: another node serves every client again, without a restart of the " +
 		"client."
 )

@@ -33,7 +33,7 @@ func (StreamCopy) Name() string { return "stream-copy" }
 
 func (c StreamCopy) judge(h *history.History) (judgement, error) {
 	if len(c.Origins) == 0 || c.Mirror && len(c.Origins) != 1 {
-		return judgement{}, inconclusive(CodeBadParams, "%s is a copy of %q.", c.Target, c.Origins)
+		return judgement{}, inconclusive(CodeBadParams, "%s mirrors or sources %q.", c.Target, c.Origins)
 	}
 	rb, err := drained(h, c.Target)
 	if err != nil {

@@ -34,7 +34,7 @@ func (c Application) corruptions() []Corruption {
 			Needs: "a fault with time after it", Apply: c.nakAll}}
 	case AppExits:
 		return []Corruption{{Name: "add-exits", Verdict: Fail, Code: CodeOutOfBounds,
-			Needs: "a bound that a record can exceed", Apply: c.addFailingInstance}}
+			Needs: "a limit that a record can exceed", Apply: c.addFailingInstance}}
 	case AppEffects:
 		if c.Expect == "" { // only the verify command's exit status is checked
 			return []Corruption{{Name: "fail-command", Verdict: Fail, Code: "verify-failed", Needs: "a command that ended",

@@ -20,7 +20,7 @@ import (
 // abandonedWaitDelay.
 
 // promiseUndisturbed is the guarantee that a report quotes when too many calls fail.
-const promiseUndisturbed = "The scenario's own bound: no more calls of clients fail than the claim allows."
+const promiseUndisturbed = "The scenario's own limit: no more calls of clients fail than the claim allows."
 
 // Disruption measures how a window of the run affected the clients: failed calls, disconnects and
 // the longest wait of any client. Every client must succeed at least once during Settled. The other

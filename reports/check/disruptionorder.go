@@ -18,7 +18,7 @@ import (
 // compare different clients.
 
 // promiseCallOrder is the guarantee that the report cites for a violation.
-const promiseCallOrder = "The scenario's own bound: a stream stores a client's publishes in the order of its calls."
+const promiseCallOrder = "The scenario's own limit: a stream stores a client's publishes in the order of its calls."
 
 // ackedPublishes returns the selected clients' acked publishes to c.OrderOf in w, newest first.
 func (c Disruption) ackedPublishes(h *history.History, w Span) (ops []*history.Op) {

@@ -14,7 +14,7 @@ import (
 // This file implements the checker FailedPublishes, which measures how many publishes a fault made fail, and can
 // hold that number to a limit. It reads the history, the record of all client operations in a run.
 
-const promiseFailures = "The scenario's own bound: at most the stated number of publishes get no acknowledgement."
+const promiseFailures = "The scenario's own limit: at most the stated number of publishes get no acknowledgement."
 
 // errorFigurePrefix is the name prefix of the figures that count one kind of error, as in "error
 // timeout".

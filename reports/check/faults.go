@@ -82,7 +82,7 @@ func (c Faults) judge(h *history.History) (judgement, error) {
 		case f.notSeen != nil:
 			add(absent, f.notSeen, "")
 		case f.inForce == nil:
-			add(absent, nil, ", which no probe measured in force")
+			add(absent, nil, ", which no probe measured as active")
 		case f.endedEarly != nil:
 			add(absent, f.endedEarly, ", which ended while it was held")
 		case f.notGone != nil:
@@ -289,7 +289,7 @@ func faultFigures(runs []*faultRun) []Figure {
 
 func (c Faults) corruptions() []Corruption {
 	return []Corruption{
-		{"drop-fault-in-force", Fail, CodeNotInForce, "a fault in force", c.dropStage(history.StageInForce)},
+		{"drop-fault-in-force", Fail, CodeNotInForce, "an active fault", c.dropStage(history.StageInForce)},
 		{"drop-fault-healed", Fail, CodeNotHealed, "a healed fault", c.dropStage(history.StageHealed)},
 		{"fault-on-others", Fail, CodeOthersAffected, "a probe of another node", c.measure(history.StageOthers)},
 		{"fault-there-before", Fail, CodeWasThere, "a probe before a fault", c.measure(history.StageAbsent)},
@@ -322,7 +322,7 @@ func (c Faults) measure(stage history.Stage) corruptFunc {
 		return change(rng, &h.Events, c.has(stage), func(e *history.Event) string {
 			e.Data = maps.Clone(e.Data)
 			e.Data[dataInForce] = true
-			return fmt.Sprintf("made the probe %q of %s report the fault in force", stage, e.Name)
+			return fmt.Sprintf("made the probe %q of %s report the fault as active", stage, e.Name)
 		})
 	}
 }

@@ -190,7 +190,7 @@ func (c HealthCheck) judgeReasons(samples []history.Health, missing *violation) 
 func (c HealthCheck) corruptions() []Corruption {
 	name := map[string]string{CodeReadyNoQuorum: "health-200-in-outage", CodeRefused: "health-refused",
 		CodeNeverReady: "health-never-ready"}[c.code()]
-	all := []Corruption{{name, Fail, c.code(), "a judged sample", c.flipAnswer}}
+	all := []Corruption{{name, Fail, c.code(), "a checked sample", c.flipAnswer}}
 	if len(c.ReasonContains) > 0 {
 		all = append(all, Corruption{"health-silent-reason", Fail, CodeNoReason, "", c.dropReasons})
 	}

@@ -64,7 +64,7 @@ func (c JetStream) judge(h *history.History) (judgement, error) {
 	j.passReason = fmt.Sprintf("Everything that the clients saw is valid JetStream behaviour: %s of %d of the %d rules.",
 		text.Count(checks, "{check|checks}"), len(report.Examined), len(jsmodel.Rules()))
 	for _, unchecked := range slices.Compact(report.NotExamined) {
-		j.passReason += " Not examined: " + unchecked
+		j.passReason += " Not checked: " + unchecked
 	}
 	return j, nil
 }

@@ -114,7 +114,7 @@ func (Measured) Name() string { return "measured" }
 
 func (c Measured) judge(h *history.History) (judgement, error) {
 	if len(c.Names) == 0 || len(c.Needs)+len(c.Bounds)+len(c.Same)+len(c.Differ) == 0 {
-		return judgement{}, inconclusive(CodeBadParams, "The claim names no measurement, or no bound.")
+		return judgement{}, inconclusive(CodeBadParams, "The claim names no measurement, or no limit.")
 	}
 	beyond := newViolation(CodeOutOfBounds, promiseMeasured,
 		"{measurement|measurements} {is|are} outside {its limit|their limits}")
@@ -169,7 +169,7 @@ func (c Measured) judge(h *history.History) (judgement, error) {
 	j.whyInconclusive = cmp.Or(j.whyInconclusive,
 		tooFew(CodeTooFewEvents, judged, max(c.Min, 1), "measurements %q are in the record", c.Names),
 		tooFew(CodeTooFewNodes, len(nodes), c.Nodes, "nodes were measured"))
-	j.passReason = fmt.Sprintf("All measurements (%d) are within their bounds.", judged)
+	j.passReason = fmt.Sprintf("All measurements (%d) are within their limits.", judged)
 	return j, nil
 }
 

@@ -66,7 +66,7 @@ func (c Users) judge(h *history.History) (judgement, error) {
 		never:      newViolation(CodeNeverSent, promiseUsers, "{user|users} {exists|exist} that no client added"),
 		failed: newViolation(CodeFailedPresent, promiseOutcome,
 			"{user|users} {exists|exist} although every add was refused"),
-		changed: newViolation(CodeNotIdempotent, promiseUsers, "repeated {add|adds} changed the user"),
+		changed: newViolation(CodeNotIdempotent, promiseUsers, "retried {add|adds} changed the user"),
 		refused: newViolation(CodeRefused, promiseUsers,
 			"{add|adds} {was|were} refused as {a conflict|conflicts} without a reason"),
 		leaked:  newViolation(CodeForbidden, promiseAccess, "{login|logins} with a wrong key succeeded"),
@@ -86,9 +86,9 @@ func (c Users) judge(h *history.History) (judgement, error) {
 		whyInconclusive: cmp.Or(
 			tooFew(CodeTooFewOps, n.confirmed, max(c.MinConfirmed, 1), "names were confirmed"),
 			tooFew(CodeTooFewOps, n.conflicts, c.MinConflicts, "adds were refused because of another key"),
-			tooFew(CodeTooFewOps, n.again, c.MinAgain, "repeated adds were confirmed"),
+			tooFew(CodeTooFewOps, n.again, c.MinAgain, "retried adds were confirmed"),
 			tooFew(CodeTooFewTries, n.logins, 1, "logins succeeded")),
-		passReason: text.Sprintf("%d {name|names} in %d {attempt|attempts}: %d confirmed, %d repeated, %d "+
+		passReason: text.Sprintf("%d {name|names} in %d {attempt|attempts}: %d confirmed, %d retried, %d "+
 			"{conflict|conflicts}, %d without an answer. All confirmed users exist, and their %d {login|logins} at %s "+
 			"succeeded.%s", len(cases), n.attempts, n.confirmed, n.again,
 			n.conflicts, n.unknown, n.logins, text.Count(len(c.Nodes), "{node|nodes}"), bound(n.confirmed)),

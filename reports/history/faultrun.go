@@ -75,7 +75,7 @@ func (f *FaultRun) add(e *Event) {
 		f.Decided = e.At
 	case StageInForce:
 		if measured && !inForce {
-			f.NotSeen = "in force: " + e.Detail
+			f.NotSeen = "active: " + e.Detail
 			return
 		}
 		f.InForce, f.Measured = e.At, e.Detail

@@ -31,7 +31,7 @@ func actionSteps(d faults.Definition, s StepSpec) []Step {
 	}
 	heal := Heal(s.Label)
 	if hold > 0 {
-		held := Hold("in force", time.Duration(hold))
+		held := Hold("active", time.Duration(hold))
 		held.Spec.At = s.At
 		held.follows = true // on a timeline, wait for the previous step even if it is late
 		steps = append(steps, held)

@@ -207,7 +207,7 @@ func (c *compiler) builtin(i int, s StepSpec) (Step, error) {
 		return Choose(s.Label, s.selector()), c.define(s.Label, labelInfo{hasNodes: true})
 	case verb.Heal:
 		if !c.labels[s.Of].healable {
-			return Step{}, fmt.Errorf("no fault with the label %q is in force", s.Of)
+			return Step{}, fmt.Errorf("no fault with the label %q is active", s.Of)
 		}
 		c.labels[s.Of] = labelInfo{hasNodes: true} // no longer healable
 		return Heal(s.Of), nil

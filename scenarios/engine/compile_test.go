@@ -73,7 +73,7 @@ func TestCompileRefuses(t *testing.T) {
 		`{"verb":"wait","args":{"count":1}}`:                              "has no parameters",
 		kill + `{"verb":"start","of":"a"}`:                                "cannot target the nodes of a",
 		`{"verb":"wait-ops"}`:                                             "needs a count",
-		`{"verb":"heal"}`:                                                 "is in force",
+		`{"verb":"heal"}`:                                                 "is active",
 		kill + `{"verb":"stop","label":"a"}`:                              "step 2: two steps have the label a",
 		kill + `{"verb":"stop","of":"a","target":{"role":"all"}}`:         "choose one",
 		kill + `{"verb":"heal","of":"a"},{"verb":"heal","of":"a"}`:        "step 3: no fault",

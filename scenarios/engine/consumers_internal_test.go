@@ -48,7 +48,7 @@ func TestTheModelReadsObservedConsumers(t *testing.T) {
 		if res.Verdict != verdict || !strings.Contains(res.Reason, reason) {
 			t.Errorf("n2 has %s: got %v %q, want %v %q", c.onN2, res.Verdict, res.Reason, verdict, reason)
 		}
-		if strings.Contains(res.Reason, "Not examined") {
+		if strings.Contains(res.Reason, "Not checked") {
 			t.Errorf("n2 has %s: the model left something out: %s", c.onN2, res.Reason)
 		}
 	}
@@ -57,7 +57,7 @@ func TestTheModelReadsObservedConsumers(t *testing.T) {
 func TestTheModelNamesReplicasInALeafAsNotExamined(t *testing.T) {
 	leaf := cluster.Site{Name: "edge", Nodes: cluster.Numbered(1, 2), LeafOf: "hub", Domain: "edge"}
 	res := judgeObserved(t, cluster.Topology{Clusters: []cluster.Site{leaf}}, consumerInJsz, consumerInJsz)
-	if !strings.Contains(res.Reason, "Not examined: The replicas in the JetStream domain of a leaf.") {
+	if !strings.Contains(res.Reason, "Not checked: The replicas in the JetStream domain of a leaf.") {
 		t.Errorf("got %v: %s", res.Verdict, res.Reason)
 	}
 }

@@ -120,7 +120,7 @@ func TestHarnessFailures(t *testing.T) {
 		"step": {burn(), nil, "burn: " + onFire},
 		"panic": {engine.Do("burn", func(ctx context.Context, r *engine.Run) error { return r.Node("n9").Start(ctx) }), nil,
 			"burn: the step panicked: runtime error"},
-		"heal": {engine.Heal("nothing"), nil, "heal nothing: no such fault is in force"},
+		"heal": {engine.Heal("nothing"), nil, "heal nothing: no such fault is active"},
 		"start": {engine.Mark("m"), func(c *enginetest.Cluster) { c.Members[2].StartErr = enginetest.ErrBroken },
 			"start all nodes: start n3: " + onFire},
 		"collect": {engine.Mark("m"), func(c *enginetest.Cluster) { c.CollectErr = enginetest.ErrBroken },

@@ -62,7 +62,7 @@ func (r *Run) Heal(ctx context.Context, name string) error {
 	a := r.active[name]
 	r.mu.Unlock()
 	if a == nil {
-		return fmt.Errorf("heal %s: no such fault is in force", name)
+		return fmt.Errorf("heal %s: no such fault is active", name)
 	}
 	err := r.healActive(ctx, a.fault)
 	r.forget(name)

@@ -74,7 +74,7 @@ func (p FaultPhase) steps(name string) []Step {
 		steps = append(steps, Inject(name+"-"+in.name, in.fault, in.on))
 	}
 	if p.hold > 0 {
-		steps = append(steps, Hold("in force", p.hold))
+		steps = append(steps, Hold("active", p.hold))
 	}
 	for i := len(p.injections) - 1; i >= 0; i-- {
 		steps = append(steps, Heal(name+"-"+p.injections[i].name))

@@ -20,11 +20,11 @@ func TestFaultSequence(t *testing.T) {
 		want   []string
 	}{
 		"repeated": {Repeat(2, one("kill", faults.Kill(), time.Second, 0)), 2, []string{
-			"inject x-1-kill on nodes n1", "in force for 1s", "heal x-1-kill",
-			"inject x-2-kill on nodes n1", "in force for 1s", "heal x-2-kill",
+			"inject x-1-kill on nodes n1", "active for 1s", "heal x-1-kill",
+			"inject x-2-kill on nodes n1", "active for 1s", "heal x-2-kill",
 		}},
 		"overlapping": {FaultSequence{ThenConverge(During(slow, kill, time.Second))}, 2, []string{
-			"inject x-slow on nodes n1", "first fault alone for 1s", "inject x-kill on nodes n1", "in force for 2s",
+			"inject x-slow on nodes n1", "first fault alone for 1s", "inject x-kill on nodes n1", "active for 2s",
 			"heal x-kill", "heal x-slow", "no fault for 3s", "converge: after x",
 		}},
 		"rounds of two": {Repeat(2, one("kill", faults.Kill(), 0, 0), one("pause", faults.Pause(), 0, time.Second)), 4,

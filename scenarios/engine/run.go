@@ -260,7 +260,7 @@ func unlessCancelled(ctx context.Context, grace time.Duration, judge func() (rep
 				late = time.After(grace)
 			}
 		case <-late:
-			return reports.Proof{}, fmt.Errorf("judge the evidence: %w", ctx.Err())
+			return reports.Proof{}, fmt.Errorf("check the evidence: %w", ctx.Err())
 		}
 	}
 }

@@ -50,12 +50,12 @@ func (s Scenario) Waits(step Step) []string {
 // waitsOfEach describes the waits of a step made by [eachStep].
 func (s Scenario) waitsOfEach(spec StepSpec) (waits []string) {
 	if spec.For > 0 {
-		waits = append(waits, fmt.Sprintf("for: %v, in force on each node", spec.For))
+		waits = append(waits, fmt.Sprintf("for: %v, active on each node", spec.For))
 	}
 	if spec.Between != nil {
 		return append(waits, fmt.Sprintf("between: %v, from one node to the next", *spec.Between))
 	}
-	return append(waits, fmt.Sprintf("between: up to %v to converge; beside other faults, up to %v for the node",
+	return append(waits, fmt.Sprintf("between: up to %v to converge; during other faults, up to %v for the node",
 		s.recoveryTimeout(), healthyTimeout))
 }
 

@@ -9,14 +9,14 @@ import (
 
 func TestWaitsAreShownAndCanBeSet(t *testing.T) {
 	for _, c := range []struct{ entry, says, omits string }{
-		{"restart, then: 1s", "in force for 5s", ""},
+		{"restart, then: 1s", "active for 5s", ""},
 		{"restart, then: 1s", "idles for 5s", ""},
-		{"restart, for: null", "in force for 5s", "idles"},
+		{"restart, for: null", "active for 5s", "idles"},
 		{"restart, for: 0s, then: 1s", "no fault for 1s", "5s"},
 		{"kill, for: 0, then: 0s", "heal", "for"},
 		{"kill", "waits up to 1m30s for all nodes", ""},
-		{"restart, target: each", "for: 5s, in force on each node; between: up to 1m30s", ""},
-		{"restart, target: each, for: 0s, between: 0s", "between: 0s", "in force"},
+		{"restart, target: each", "for: 5s, active on each node; between: up to 1m30s", ""},
+		{"restart, target: each, for: 0s, between: 0s", "between: 0s", "active"},
 		{"rollout", "delay: 10s", ""},
 		{"rollout, keep_address: true, delay: 0s", "delay: 0s", "10s"},
 		{"wait-healthy", "up to 30s", ""},

@@ -53,7 +53,7 @@ func (o Options) forApps() (_ Options, notes []string, _ error) {
 	}
 	o.Stages = []string{Running}
 	if len(o.Verbs) == 0 { // the user has not chosen any faults
-		notes = []string{"with an application, faults of disks, clocks and memory are drawn only if --faults names them"}
+		notes = []string{"with an application, faults of disks, clocks and memory are injected only if --faults names them"}
 	}
 	return o, notes, nil
 }

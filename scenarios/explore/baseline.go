@@ -216,7 +216,7 @@ func (e *explorer) compareWithBaseline(ctx context.Context, r *Result) error {
 	}
 	onBaseline, err := Replay(ctx, *e.baseline, e.Finding(*r, r.Failed[0]), Output{})
 	if err != nil && !errors.Is(err, ErrPasses) {
-		return fmt.Errorf("repeat a run on the baseline: %w", err)
+		return fmt.Errorf("rerun on the baseline: %w", err)
 	}
 	compared := map[Failure]comparison{}
 	cache := &variationCache{run: r.Run}

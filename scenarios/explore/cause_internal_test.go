@@ -125,7 +125,7 @@ func TestWhatWasNotJudgedIsNamed(t *testing.T) {
 	if !strings.HasSuffix(s.String(), "0 findings, 1 run inconclusive") ||
 		s.NotJudged["converged: too-few-events"] != 1 ||
 		s.NotJudged["stopped early: NODE refuses"] != 1 || !reflect.DeepEqual(s.NotTried, []string{"fault wipe"}) ||
-		s.NotTaken["wipe"] != 1 || !reflect.DeepEqual(s.Notes, []string{"not examined: The mirror M has no claim."}) {
+		s.NotTaken["wipe"] != 1 || !reflect.DeepEqual(s.Notes, []string{"not checked: The mirror M has no claim."}) {
 		t.Errorf("got %#v", s)
 	}
 }

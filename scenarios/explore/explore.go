@@ -259,7 +259,7 @@ func (s Setup) whyNever(verb string, opts Options) (why error) {
 	}
 	start.Settings, start.Features, start.Corrupts = opts.Settings, opts.Features, s.corruptible()
 	if !s.promisesToSurvive(start, verb) {
-		return fmt.Errorf("%s cannot be drawn: %s does not promise to survive it with these options", verb, s.Build)
+		return fmt.Errorf("%s cannot be injected: %s does not promise to survive it with these options", verb, s.Build)
 	}
 	opts.Verbs = []string{verb}
 	all := s.topologies(opts)

@@ -123,7 +123,7 @@ func (f Finding) Explanation() (lines []string) {
 		lines = append(lines, "repeats: "+f.Repeats)
 	}
 	if f.Loss && f.Baseline != "" && f.Baseline != baselinePasses {
-		lines = append(lines, "loss:    baseline "+f.Baseline+", but only the reviewed list excuses a loss")
+		lines = append(lines, "loss:    baseline "+f.Baseline+", but only the list of accepted failures allows a loss")
 	}
 	if after := f.failoverFlag(); after != 0 {
 		lines = append(lines, "flags:   --failover-after "+after.String())

@@ -108,9 +108,9 @@ func (s *Summary) Count(r Result) (found []Failure) {
 
 // notes are what a run adds to those of the totals.
 func (r Result) notes() (notes []string) {
-	unexamined := "not examined: "
+	unexamined := "not checked: "
 	if slices.ContainsFunc(r.Claims, isAppClaim) { // what traffic shows depends on the faults of the run
-		unexamined = "not examined in one run or more: "
+		unexamined = "not checked in one run or more: "
 	}
 	for _, what := range r.notExamined {
 		notes = append(notes, unexamined+what)

@@ -22,7 +22,7 @@ func (c *Cluster) checkTraffic(v *verdict) bool {
 	var pendingRedeliveries float64
 	for _, claim := range claims {
 		r, err := claim.Spec.Run(v.history)
-		c.check("judge "+claim.ID, err)
+		c.check("check "+claim.ID, err)
 		aspect := check.Aspect(strings.TrimPrefix(claim.ID, "app-"))
 		// Without a rule, a consumer that has died looks the same as a test that has fetched all it needs. So it is only a
 		// warning if the program stops reading.
@@ -38,7 +38,7 @@ func (c *Cluster) checkTraffic(v *verdict) bool {
 		unchecked = append(unchecked, fmt.Sprintf("%.0f redeliveries, which have not arrived.", pendingRedeliveries))
 	}
 	if len(unchecked) > 0 {
-		v.add(problem{text: "Not examined:\n" + strings.Join(unchecked, "\n"), warning: true,
+		v.add(problem{text: "Not checked:\n" + strings.Join(unchecked, "\n"), warning: true,
 			mayPass: pendingRedeliveries > 0})
 	}
 	// An AppFull entry means that the proxy has stopped recording.

@@ -111,7 +111,7 @@ func (c *Cluster) examine(ctx context.Context, reader *workload.Client, names []
 func (v *verdict) add(p problem) { v.problems = append(v.problems, p) }
 
 func notExamined(format string, args ...any) problem {
-	return problem{text: "Not examined: " + fmt.Sprintf(format, args...), warning: true}
+	return problem{text: "Not checked: " + fmt.Sprintf(format, args...), warning: true}
 }
 
 // failed reports whether the test fails, however long Verify waits.

@@ -90,7 +90,7 @@ func (r *Round) read(stdout []byte, stderr string) {
 			r.Status, r.Why = p.Status, p.Why
 		}
 		if r.Status == reports.StatusPass && len(p.NotExamined) > 0 {
-			r.Why = strings.TrimSpace(r.Why + " Not examined: " + strings.Join(p.NotExamined, " "))
+			r.Why = strings.TrimSpace(r.Why + " Not checked: " + strings.Join(p.NotExamined, " "))
 		}
 	}
 	if r.Code != 0 && r.Status == reports.StatusPass { // the proofs passed, and the run failed otherwise

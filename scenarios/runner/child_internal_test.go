@@ -32,7 +32,7 @@ func TestRoundTakesTheWorstProof(t *testing.T) {
 func TestPassedRoundSaysWhatWasNotExamined(t *testing.T) {
 	var r Round
 	r.read([]byte(`{"proofs":[{"status":"pass","not_examined":["The mirror M."]},{"status":"pass"}]}`), "")
-	if r.Status != reports.StatusPass || r.Why != "Not examined: The mirror M." {
+	if r.Status != reports.StatusPass || r.Why != "Not checked: The mirror M." {
 		t.Errorf("got %+v", r)
 	}
 }

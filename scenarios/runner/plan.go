@@ -61,7 +61,8 @@ type planned struct {
 }
 
 // waitKeys ends the dry run of an experiment.
-const waitKeys = "in an entry of 'faults', 'for' sets the time in force (default 5s, also after a restart), and " +
+const waitKeys = "in an entry of 'faults', 'for' sets how long the fault is active (default 5s, also after a " +
+	"restart), and " +
 	"'then' the wait after it (default: converge); both take 0s. checks.recovery limits each wait to converge."
 
 // printPlans prints the steps of each scenario.

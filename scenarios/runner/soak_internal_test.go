@@ -56,10 +56,10 @@ func TestSoakEndsWithWhatFailed(t *testing.T) {
 		return out.String()
 	}
 	open := Round{Seed: 2, Status: reports.StatusInconclusive, Why: "too few"}
-	got := closing(Round{Seed: 1, Status: reports.StatusPass, Why: "Not examined: M."}, open,
+	got := closing(Round{Seed: 1, Status: reports.StatusPass, Why: "Not checked: M."}, open,
 		Round{Seed: 3, Status: reports.StatusFail, Why: "7 are\x1b lost", Bundle: "round-3"})
 	if !strings.HasPrefix(got, "\nFAIL seed 3: 7 are  lost  round-3\nINCONCLUSIVE seed 2: too few\n3 rounds") ||
-		!strings.HasSuffix(got, "by the 2 with a verdict.\nNot examined: M.\n") {
+		!strings.HasSuffix(got, "by the 2 with a verdict.\nNot checked: M.\n") {
 		t.Errorf("got %q", got)
 	}
 	if got := closing(open); strings.Contains(got, "confidence") {

@@ -29,7 +29,7 @@ type trial struct {
 // runTrial runs a trial. It returns the number of runs that failed in the same way as the finding, and matched the
 // bug's signature. setups caches the prepared releases; the caller must close them.
 func (b Benchmark) runTrial(ctx context.Context, t trial, setups map[string]explore.Setup) (reproduced int, err error) {
-	_, _ = fmt.Fprintf(b.Log, "repeating %s on %s\n", t.finding.Name(), t.release)
+	_, _ = fmt.Fprintf(b.Log, "rerunning %s on %s\n", t.finding.Name(), t.release)
 	setup, ok := setups[t.release]
 	if !ok {
 		if setup, err = explore.Prepare(ctx, explore.Target{Build: buildOf(t.release)}, b.Log); err != nil {

@@ -20,7 +20,7 @@ func (o Options) tls() (nats.Option, error) {
 		return nil, fmt.Errorf("%w: a certificate without its key, or a key without its certificate", ErrTLS)
 	}
 	if o.sources() > 1 {
-		return nil, fmt.Errorf("%w: the authorities are given in more than one way", ErrTLS)
+		return nil, fmt.Errorf("%w: the CA certificates are given in more than one way", ErrTLS)
 	}
 	if _, err := o.roots(); err != nil {
 		return nil, err
@@ -67,11 +67,11 @@ func (o Options) roots() (*x509.CertPool, error) {
 	}
 	b, err := os.ReadFile(o.CAFile)
 	if err != nil {
-		return nil, fmt.Errorf("read the authorities: %w", err)
+		return nil, fmt.Errorf("read the CA certificates: %w", err)
 	}
 	pool, err := pki.Pool(b)
 	if err != nil {
-		return nil, fmt.Errorf("read the authorities: %s: %w", o.CAFile, err)
+		return nil, fmt.Errorf("read the CA certificates: %s: %w", o.CAFile, err)
 	}
 	return pool, nil
 }

@@ -72,7 +72,7 @@ func NewAuthority(name string) (*Authority, error) {
 	t.KeyUsage = x509.KeyUsageCertSign | x509.KeyUsageCRLSign
 	pair, err := sign(t, ECDSA, nil)
 	if err != nil {
-		return nil, fmt.Errorf("create an authority: %w", err)
+		return nil, fmt.Errorf("create a CA: %w", err)
 	}
 	return ParseAuthority(pair.Cert, pair.Key)
 }
@@ -81,11 +81,11 @@ func NewAuthority(name string) (*Authority, error) {
 func ParseAuthority(certPEM, keyPEM []byte) (*Authority, error) {
 	pair, err := tls.X509KeyPair(certPEM, keyPEM)
 	if err != nil {
-		return nil, fmt.Errorf("read an authority: %w", err)
+		return nil, fmt.Errorf("read a CA: %w", err)
 	}
 	key, ok := pair.PrivateKey.(crypto.Signer)
 	if !ok || !pair.Leaf.IsCA {
-		return nil, fmt.Errorf("read an authority: %w: the certificate may not sign others", ErrRequest)
+		return nil, fmt.Errorf("read a CA: %w: the certificate may not sign others", ErrRequest)
 	}
 	return &Authority{cert: pair.Leaf, key: key}, nil
 }

@@ -68,11 +68,11 @@ func metrics(r *checkup.Report) []metric {
 		{"criticals", "Critical findings", r.Count(checkup.Critical)},
 		{"warnings", "Findings that are warnings", r.Count(checkup.Warning)},
 		{"notes", "Findings that are notes", r.Count(checkup.Note)},
-		{"missing", "Parts of the cluster that could not be examined", len(r.Missing)},
+		{"missing", "Parts of the cluster that could not be checked", len(r.Missing)},
 		{"skipped", "Checks that the access does not allow", skipped},
 	}
 	for _, p := range coverageRows(r.Coverage) {
-		all = append(all, metric{p.Name, "The " + p.Name + " that were examined", p.Examined},
+		all = append(all, metric{p.Name, "The " + p.Name + " that were checked", p.Examined},
 			metric{p.Name + "_expected", "The " + p.Name + " that are known to exist", p.Expected})
 	}
 	return all

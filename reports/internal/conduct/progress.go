@@ -45,7 +45,7 @@ func (r *Run) Progress(instances []string) (rep Report) {
 	}
 	if len(instances) == 0 {
 		rep.WhyInconclusive =
-			"No application was tested: none has connected to NATS. The lines 'Not examined', or the logs in " +
+			"No application was tested: none has connected to NATS. The lines 'Not checked', or the logs in " +
 				"the report's folder, say why."
 	}
 	if !r.truncated { // the end of a truncated record would look like a stall

@@ -23,7 +23,7 @@ var (
 	notRemoved    = &Rule{"not-removed",
 		"JetStream (streams, ADR-10, ADR-43): what a limit, a purge, a roll-up or a deletion has removed stays gone."}
 	streamCameBack = &Rule{"stream-came-back", "JetStream (streams): a deleted stream stays gone."}
-	configLost     = &Rule{"config-lost", "JetStream (streams): a confirmed configuration holds until the next edit."}
+	configLost     = &Rule{"config-lost", "JetStream (streams): a confirmed configuration holds until the next update."}
 	streamStalled  = &Rule{"stream-stalled",
 		"JetStream (clustering): a stream answers and takes messages while a quorum of its replicas is up."}
 	sequenceOrder = &Rule{"sequence-order",

@@ -135,7 +135,7 @@ func findClaim(text []byte) int {
 // keep writes to the log.
 func (o *output) keep(text []byte) {
 	if o.logged += len(text); o.logged > maxLog {
-		o.note(logName(o.instance)+" ends after %s MiB. Later operations and claims were still judged.",
+		o.note(logName(o.instance)+" ends after %s MiB. Later operations and claims were still checked.",
 			strconv.Itoa(maxLog>>20))
 	} else if _, err := o.log.Write(text); err != nil {
 		o.note(logName(o.instance)+" is incomplete: %s.", err.Error())
@@ -209,7 +209,7 @@ func (o *output) take(text []byte, stderr bool) {
 		o.lastWords[stderr] = words
 	}
 	if stderr && text[0] == '+' && findClaim(text) >= 0 { // sh -x shows commands, not their results
-		o.note("A line of the application mentions a claim, and was not judged: %s", shorten(string(text)))
+		o.note("A line of the application mentions a claim, and was not checked: %s", shorten(string(text)))
 		return
 	}
 	var rest []byte // what is not understood
@@ -237,7 +237,7 @@ func (o *output) take(text []byte, stderr bool) {
 	case okKey.Match(rest) || claimFirst.Match(rest):
 		o.notUnderstood(`a claim is one line of JSON with "claim" and "ok"`, text)
 	default:
-		o.note("A line of the application mentions a claim, and was not judged: %s", shorten(string(text)))
+		o.note("A line of the application mentions a claim, and was not checked: %s", shorten(string(text)))
 	}
 }
 

@@ -219,7 +219,7 @@ func (p plan) checkBounds() {
 	for _, c := range p.claims {
 		for _, b := range p.params(c).Bounds {
 			if !c.Information && b.AtMost == nil && (b.AtLeast == nil || *b.AtLeast <= 0) {
-				p.errorf("the bound %q of %s cannot be broken", b, c.ID)
+				p.errorf("the limit %q of %s cannot be broken", b, c.ID)
 			}
 		}
 	}

@@ -34,7 +34,7 @@ func Missing() cluster.Capabilities {
 		cluster.CapResources: "child processes share this host's processors: their share is not limited",
 		cluster.CapCounts:    "child processes have no agent beside them that could limit their descriptors",
 		cluster.CapThreads:   "child processes have no agent beside them that could limit their threads",
-		cluster.CapMemory:    "child processes have no control group of their own: their memory cannot be limited",
+		cluster.CapMemory:    "child processes have no cgroup of their own: their memory cannot be limited",
 		cluster.CapAddresses: "child processes share this host's address and its resolver",
 	}
 	if why := host.Unavailable(); why != "" {

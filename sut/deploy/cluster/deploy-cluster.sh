@@ -148,7 +148,7 @@ check_proof() {
 	if [[ -n $statement ]]; then
 		((${#proofs[@]} == 0)) || usage_error "use one of --proof, --statement and --without-proof"
 		((${#keys[@]})) || usage_error "--statement needs --proof-key: an unsigned statement proves nothing"
-		[[ -z $policy ]] || say "not examined: --policy; the statement has the policy of the gate that signed it"
+		[[ -z $policy ]] || say "not checked: --policy; the statement has the policy of the gate that signed it"
 		ask=(admit "${keys[@]}" --build "$binary" "$statement")
 	else
 		((${#proofs[@]})) || die "no proof for sha256:$digest: use --proof, --statement or --without-proof REASON"
@@ -502,7 +502,7 @@ check_new_cluster() {
 	on_each answers "${NODE_NAMES[@]}" || true
 	for node in "${FAILED[@]}"; do
 		[[ " ${CHOSEN[*]} " != *" $node "* ]] || die "$node does not answer: name the nodes to start"
-		say "not examined: whether $node has data; it does not answer"
+		say "not checked: whether $node has data; it does not answer"
 	done
 	# shellcheck disable=SC2046 # one word for each node
 	on_each check_unused $(without "${FAILED[*]}" "${NODE_NAMES[@]}") ||
@@ -552,7 +552,7 @@ check_binary() {
 		cat <<EOF
 wanted=${digest:-\$installed}
 if [[ -z \$running && -z "$digest" ]]; then
-	echo "not examined: which binary $1 runs; it reports no digest"
+	echo "not checked: which binary $1 runs; it reports no digest"
 	exit 0
 elif [[ \$running != "\$wanted" ]]; then
 	echo "$1 runs sha256:\${running:-unknown}, not sha256:\$wanted: see the unit \$unit and its drop-ins" >&2

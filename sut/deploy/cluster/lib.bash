@@ -447,7 +447,7 @@ vouches() {
 		cat <<EOF
 http_get /healthz >/dev/null
 [[ \$(http_get /statusz) == *'"data":'* ]] || old=1
-echo "$1 is healthy\${old:+; not examined: its copies of streams, which its version does not report}"
+echo "$1 is healthy\${old:+; not checked: its stream replicas, which its version does not report}"
 EOF
 	} | change "$1" "check whether the node is healthy"
 }
@@ -476,7 +476,7 @@ if [[ $status =~ $list && ${BASH_REMATCH[1]} == *\"* ]]; then
 	if [[ $status =~ $count ]] && ((BASH_REMATCH[1] > shown)); then echo "    and $((BASH_REMATCH[1] - shown)) more"; fi
 fi
 if [[ $status != *'"data":'* || $status =~ $unsure ]]; then
-	echo "not examined: which streams need $node; it does not know them all, or its version does not report them"
+	echo "not checked: which streams need $node; it does not know them all, or its version does not report them"
 fi
 if [[ $status =~ $size ]] && ((BASH_REMATCH[1] > listed)); then
 	echo "the cluster has ${BASH_REMATCH[1]} nodes and the list has $listed: add the others, or remove them" >&2

@@ -40,7 +40,7 @@ func TestNewClusterIsForOneFirstStart(t *testing.T) {
 	s.remove(0, "fails")
 	s.remove(1, "fails")
 
-	if out := s.mustDeploy("start", "--new-cluster", "n1", "n2"); !strings.Contains(out, "not examined: whether n3") {
+	if out := s.mustDeploy("start", "--new-cluster", "n1", "n2"); !strings.Contains(out, "not checked: whether n3") {
 		t.Errorf("no word of the absent host:\n%s", out)
 	}
 	for i := range 2 {

@@ -121,7 +121,7 @@ func TestWhatTheClusterCanSpare(t *testing.T) {
 		fails         bool
 		stopped, says string
 	}{
-		"all are healthy":     {0, "any", "", "restart", false, "n1 n2 n3", "not examined: which streams need n1"},
+		"all are healthy":     {0, "any", "", "restart", false, "n1 n2 n3", "not checked: which streams need n1"},
 		"another is sick":     {2, "unhealthy", "", "restart", true, "", "n3 is not healthy: no quorum"},
 		"the sick one itself": {2, "unhealthy", "", "restart n3", false, "n3", "n3 is healthy"},
 		"by force":            {2, "unhealthy", "", "restart --force", false, "n1 n2 n3", "Going on because of --force"},

@@ -55,7 +55,7 @@ func (x *Index) trimmedRoles() (all []Quarantine) {
 	for _, name := range slices.Sorted(maps.Keys(x.roles)) {
 		if r := x.roles[name]; r.whole != nil {
 			all = append(all, Quarantine{Bucket: Roles, Key: name, Revision: r.revision, Why: fmt.Sprintf(
-				"on the stream %q only, which would open every stream; the rest of the role is in force: "+
+				"on the stream %q only, which would open every stream; the rest of the role is applied: "+
 					"put it again without that grant", noDomain)})
 		}
 	}

@@ -91,7 +91,7 @@ func TestEachConditionCountsAlone(t *testing.T) {
 		{func(f facts) { f.Data.Age = health.Never }, unhealthy, "this node does not know all streams and consumers yet"},
 		{func(f facts) { f.Data.Age = 5 * second }, 0, ""},
 		{func(f facts) { f.Data.Age = 5*second + over }, unhealthy,
-			"the streams and consumers were last examined 5.1s ago"},
+			"the streams and consumers were last checked 5.1s ago"},
 	} {
 		f := good()
 		f.Data = &health.DataFacts{Data: health.Data{Examined: true}}

@@ -75,7 +75,7 @@ func (j *Judgement) judgeData(f Facts) {
 	j.Data.Examined = j.Data.Examined && current
 	switch {
 	case f.Data.Age != Never && !current:
-		j.refuse("the streams and consumers were last examined %s ago", ago(f.Data.Age))
+		j.refuse("the streams and consumers were last checked %s ago", ago(f.Data.Age))
 	case !j.Data.Examined && j.Serves: // otherwise the reason is given already
 		j.refuse("this node does not know all streams and consumers yet")
 	}

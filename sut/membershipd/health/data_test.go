@@ -18,7 +18,7 @@ func TestJudgeData(t *testing.T) {
 		"no look yet": {health.DataFacts{Age: health.Never},
 			[]string{"this node does not know all streams and consumers yet"}},
 		"an old look": {health.DataFacts{Data: health.Data{Examined: true}, Age: 6 * second},
-			[]string{"the streams and consumers were last examined 6s ago"}},
+			[]string{"the streams and consumers were last checked 6s ago"}},
 		"no leader": {health.DataFacts{Data: health.Data{Examined: true, Leaderless: one}}, one.First},
 		"behind": {health.DataFacts{Data: health.Data{Examined: true, Behind: health.List{Count: 8, First: one.First}}},
 			[]string{"stream BUS/A: why", "and 7 more streams and consumers"}},

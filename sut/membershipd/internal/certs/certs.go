@@ -191,7 +191,7 @@ func (cs *Set) checkAuthorities(k *Listener, m *material) error {
 		for _, a := range m.authorities {
 			for _, b := range om.authorities {
 				if a.Equal(b) {
-					return fmt.Errorf("the authority %q also signs for %s: routes need their own authority",
+					return fmt.Errorf("the CA %q also signs for %s: routes need their own CA",
 						a.Subject.CommonName, other.listener)
 				}
 			}
@@ -220,7 +220,7 @@ func (k *Listener) load(now time.Time) (*material, error) {
 	m.pair.Leaf = m.leaf
 	if k.ca != "" {
 		if m.authorities, m.pool, err = readAuthorities(k.ca); err != nil {
-			return nil, fmt.Errorf("read the authorities: %w", err)
+			return nil, fmt.Errorf("read the CA certificates: %w", err)
 		}
 	}
 	if err := k.check(m, now); err != nil {

@@ -154,7 +154,7 @@ func TestCertificatesThatAreRefused(t *testing.T) {
 				l.issue(l.routes, pki.Request{}).Cert)
 		}, "is not a certificate authority"},
 		"the same authority for both": {func(c testNode) { l.put(c.TLSCA, pki.Bundle(l.clients, l.routes)) },
-			"routes need their own authority"},
+			"routes need their own CA"},
 		"an expired one": {func(c testNode) { l.client(c, pki.Request{Lifetime: -time.Hour}) }, "expired"},
 		"a future one": {func(c testNode) {
 			l.client(c,

@@ -30,7 +30,7 @@ const (
 	usersMsg  = `the daemon keeps users and their rights itself: put them into an access file for "membershipd apply"`
 	logMsg    = "the daemon logs to its standard error, with the time: see --log-format"
 	tlsMsg    = "the daemon speaks TLS 1.3 with Go's ciphers and curves, and one certificate from a file"
-	ocspMsg   = "the daemon asks no OCSP responder: disable the user, or replace the authority"
+	ocspMsg   = "the daemon asks no OCSP responder: disable the user, or replace the CA"
 	neededMsg = "the control plane needs that"
 	shortMsg  = "healthy clients would lose their connections"
 	addrKeys  = "listen port host|net " // ends with a space, so that more keys can be appended
@@ -170,7 +170,7 @@ func tls(k keys) rule {
 	k["cipher_suites allow_insecure_cipher_suites curve_preferences certs|certificates cert_store cert_match "+
 		"cert_match_by cert_match_skip_invalid ca_certs_match"] = refused(tlsMsg, false)
 	k["insecure pinned_certs verify_cert_and_check_known_urls"] = refused(
-		"the daemon verifies certificates by their authority", false)
+		"the daemon verifies certificates by their CA", false)
 	k["verify_and_map"] = refused("a certificate names no user: clients log in with an nkey or a token", false)
 	k["ocsp_peer"] = refused(ocspMsg, false)
 	k["handshake_first|first|immediate"] = refused("the daemon's commands and nodes expect INFO first", false)

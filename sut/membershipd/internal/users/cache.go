@@ -284,7 +284,7 @@ func (p *Cache) appendJournal(records []access.Record, renewed uint64) {
 	switch {
 	case err != nil:
 		p.saved, p.waiting = false, nil
-		p.log.Error("a change of users is in force but not on this node's disk", "error", err)
+		p.log.Error("a change of users is applied but not on this node's disk", "error", err)
 	case p.renewed == renewed:
 		for _, r := range records {
 			p.ondisk[r.Bucket] = max(p.ondisk[r.Bucket], r.Revision)
