@@ -51,4 +51,4 @@ func (p Proof) Caveat() (s string) {
 func (p Proof) Reason() string { return strings.TrimSuffix(p.Why, p.Caveat()) }
 
 // NotExaminedLabel precedes each entry of [Evidence.NotExamined] in a report.
-const NotExaminedLabel = "Not examined: "
+const NotExaminedLabel = "Not checked: "

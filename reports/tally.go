@@ -59,7 +59,7 @@ func (p Proof) Tally() Tally {
 			t.Unjudged = append(t.Unjudged, x)
 			continue
 		}
-		t.Blind = append(t.Blind, fmt.Sprintf("the checker of %s judged the corrupted history %q %s",
+		t.Blind = append(t.Blind, fmt.Sprintf("the checker of %s gave the corrupted history %q the verdict %s",
 			x.Claim, x.Corruption, VerdictWithCode(x.Got, x.Code)))
 	}
 	return t

@@ -58,7 +58,7 @@ faults: [{fault: power-failure, target: all}]
 	out.Reset()
 	project := write("project.yaml", "cluster: {size: 1}\ncompose: .\n")
 	if err := runExperiment(t.Context(), project, options, &out, &mistakes); err == nil ||
-		!strings.Contains(out.String(), "1 inconclusive") || !strings.Contains(out.String(), "Not examined: Your app") {
+		!strings.Contains(out.String(), "1 inconclusive") || !strings.Contains(out.String(), "Not checked: Your app") {
 		t.Errorf("with a Compose project: %v\n%s", err, &out)
 	}
 	app := write("app.yaml", "app: {run: 'true'}\nfaults: [{fault: kill}]\n")

@@ -115,7 +115,7 @@ func (s *Sealed) write(p reports.Proof) error {
 func (s *Sealed) Judge() (reports.Proof, error) {
 	p, err := judge.Run(s.Evidence, s.History)
 	if err != nil {
-		return reports.Proof{}, fmt.Errorf("judge bundle: %w", err)
+		return reports.Proof{}, fmt.Errorf("check bundle: %w", err)
 	}
 	p.EvidenceDigest = s.EvidenceDigest()
 	// What a reader decodes later must equal what is compared and drawn now.
@@ -124,7 +124,7 @@ func (s *Sealed) Judge() (reports.Proof, error) {
 		p, err = decodeProof(b)
 	}
 	if err != nil {
-		return reports.Proof{}, fmt.Errorf("judge bundle: %w", err)
+		return reports.Proof{}, fmt.Errorf("check bundle: %w", err)
 	}
 	return p, nil
 }

@@ -60,7 +60,7 @@ func (g Gate) judgeLegacy(v verify.Result) (*reports.Proof, error) {
 		downgrade("Its claims cannot be compared with this version's (%v), so it counts only with a signature: give "+
 			"--key, or run the scenario again.", err)
 	case err != nil:
-		p.Why += fmt.Sprintf(" Not examined: the claims of this version (%v).", err)
+		p.Why += fmt.Sprintf(" Not checked: the claims of this version (%v).", err)
 	default:
 		p.Evidence.Family = current.Evidence.Family
 	}
@@ -146,5 +146,5 @@ func exitCaveat(p *reports.Proof) string {
 	if p.Evidence.NotRun != "" || mentionsExits || goTest {
 		return ""
 	}
-	return " Not examined: whether a server panicked or exited by itself; the run has no claim " + exitsClaim + "."
+	return " Not checked: whether a server panicked or exited by itself; the run has no claim " + exitsClaim + "."
 }

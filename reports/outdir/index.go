@@ -116,7 +116,7 @@ func Listed(out string) ([]string, error) {
 	var names []string
 	for _, e := range x.Bundles {
 		if e.Dir != filepath.Base(e.Dir) || e.Dir == "." || e.Dir == ".." {
-			return nil, fmt.Errorf("read %s: %q is not a folder beside it", IndexJSON, e.Dir)
+			return nil, fmt.Errorf("read %s: %q is not a folder next to it", IndexJSON, e.Dir)
 		}
 		names = append(names, e.Dir)
 	}

@@ -179,7 +179,7 @@ func ReportHTML(p reports.Proof, h *history.History, logs Logs) ([]byte, error) 
 	name := p.Evidence.Name()
 	base, err := newPage(string(p.Status)+": "+name, "report.js")
 	if err != nil {
-		return nil, fmt.Errorf("draw report: %w", err)
+		return nil, fmt.Errorf("render report: %w", err)
 	}
 	r := reportPage{page: base, Proof: p, Heading: name, Word: p.Status.Word(), Class: statusClass(p.Status)}
 	r.Broken = p.HarnessErrors()
@@ -215,7 +215,7 @@ func ReportHTML(p reports.Proof, h *history.History, logs Logs) ([]byte, error) 
 	r.Highlights = highlightsOf(p)
 	r.Logs = logs.Files
 	if r.Record, err = encodeMoments(p, h, logs); err != nil {
-		return nil, fmt.Errorf("draw report: %w", err)
+		return nil, fmt.Errorf("render report: %w", err)
 	}
 	r.draw(h)
 	return execute("report.html.tmpl", r)

@@ -32,7 +32,7 @@ func TestReportNeedsNothingElse(t *testing.T) {
 		"kill[n1]#1", "8.70 ms", "stream-intact",
 		"No node said that it was ready", "acks-nothing", "drop-acked", sample.DigestA, "prefers-color-scheme",
 		"@media print",
-		"ready n1", "no answer", "of 16,000 operations are drawn"} {
+		"ready n1", "no answer", "of 16,000 operations are shown"} {
 		if !strings.Contains(page, want) {
 			t.Errorf("the report does not say %q", want)
 		}
@@ -167,8 +167,8 @@ func TestSamplingIsBoundedAndSaid(t *testing.T) {
 	if n := count["ok"]; n > chart.MaxDots || n < chart.MaxDots/2 {
 		t.Errorf("%d acked dots", n)
 	}
-	if !strings.Contains(page, "of 50,000 operations are drawn") ||
-		!strings.Contains(page, "Every failed or unknown operation is drawn.") {
+	if !strings.Contains(page, "of 50,000 operations are shown") ||
+		!strings.Contains(page, "Every failed or unknown operation is shown.") {
 		t.Error("the report does not say how it sampled")
 	}
 	if len(page) > 400_000 {

@@ -31,7 +31,7 @@ func ArchivedIndexPage(x reports.Index) ([]byte, error) {
 
 func (p indexPage) html() (html []byte, err error) {
 	if p.page, err = newPage("Chaos run "+p.Info.ID, "index.js"); err != nil {
-		return nil, fmt.Errorf("draw index: %w", err)
+		return nil, fmt.Errorf("render index: %w", err)
 	}
 	return execute("index.html.tmpl", p)
 }

@@ -114,7 +114,7 @@ func junitCases(p reports.Proof) []junitCase {
 			Skipped: &junitProblem{Message: "Warning: " + d.Observed, Text: junitText(d)}})
 	}
 	for i, s := range p.Evidence.NotExamined {
-		cs = append(cs, junitCase{Name: fmt.Sprintf("not examined %d", i+1), ClassName: class,
+		cs = append(cs, junitCase{Name: fmt.Sprintf("not checked %d", i+1), ClassName: class,
 			Skipped: &junitProblem{Message: reports.NotExaminedLabel + s}})
 	}
 	for _, t := range p.SelfTests {

@@ -33,7 +33,7 @@ func TestNotExaminedStandsBesideAPass(t *testing.T) {
 	if p.Status != reports.StatusPass {
 		t.Errorf("%s: %s", p.Status, p.Why)
 	}
-	sample.WantInOrder(t, all, "Not examined", ev.NotExamined[0])
+	sample.WantInOrder(t, all, "Not checked", ev.NotExamined[0])
 	if want := "0 of 60 acknowledged writes lost (test clients' messages)"; !strings.Contains(all["headline"], want) {
 		t.Errorf("the headline is %q", all["headline"])
 	}

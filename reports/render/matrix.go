@@ -96,7 +96,7 @@ func (m Matrix) HTML() ([]byte, error) {
 	}
 	base, err := newPage(title, "index.js")
 	if err != nil {
-		return nil, fmt.Errorf("draw matrix: %w", err)
+		return nil, fmt.Errorf("render matrix: %w", err)
 	}
 	p := matrixPage{page: base, Matrix: m}
 	for _, c := range m.Columns {

@@ -89,11 +89,11 @@ func impossibleInAnyVersion(was, now reports.ClaimResult, sealed *bundle.Sealed)
 func (j *judgement) explainLegacy(unconfirmed, disagreements []string) {
 	format, claims := j.proof.Format, len(j.proof.Claims)
 	j.notes = append([]string{fmt.Sprintf("an earlier version wrote this bundle (%s): its digests were checked, and "+
-		"%d of %s judged again with the same verdict; figures, self-tests and reports are as recorded", format,
+		"%d of %s checked again with the same verdict; figures, self-tests and reports are as recorded", format,
 		claims-len(unconfirmed), text.Plural(claims, "claim was", "claims were"))}, disagreements...)
 	earlier := "has the earlier format " + format
 	if format == reports.ProofFormat {
-		earlier = "was judged by earlier rules"
+		earlier = "was checked by earlier rules"
 	}
 	j.addCaveat("this bundle " + earlier + ", and its figures and self-tests are shown as recorded")
 	if len(unconfirmed) > 0 {

@@ -13,7 +13,7 @@ import (
 func Rerender(dir string) (string, error) {
 	at, err := rerender(dir)
 	if err != nil {
-		return "", fmt.Errorf("draw report: %w", err)
+		return "", fmt.Errorf("render report: %w", err)
 	}
 	return at, nil
 }

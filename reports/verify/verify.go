@@ -154,7 +154,7 @@ func rejudge(dir string, m bundle.Manifest) (*judgement, error) {
 func knowsCheckers(said, now reports.Proof) error {
 	for i := range min(len(said.Claims), len(now.Claims)) {
 		if r := now.Claims[i]; r.Result.Code == reports.CodeRejected && said.Claims[i].Result.Code != reports.CodeRejected {
-			return fmt.Errorf("%w: this one cannot judge the claim %s (%s); verify it with %s %s", reports.ErrFormat,
+			return fmt.Errorf("%w: this one cannot check the claim %s (%s); verify it with %s %s", reports.ErrFormat,
 				r.Claim.ID,
 				r.Result.Reason, now.Evidence.Harness.Kind, now.Evidence.Harness.Version)
 		}
@@ -235,8 +235,9 @@ func compareDrawn(j *judgement, v *Result) error {
 		return err
 	}
 	if !bytes.Contains(drawn, []byte(render.Tag())) {
-		v.Notes = append(v.Notes, "another version of chaos drew "+bundle.ReportFile+"; it was not compared. `chaos report` "+
-			"draws it again")
+		v.Notes = append(v.Notes,
+			"another version of chaos rendered "+bundle.ReportFile+"; it was not compared. `chaos report` "+
+				"renders it again")
 		return sameFile(dir, bundle.JUnitFile, junit)
 	}
 	return errors.Join(sameFile(dir, bundle.JUnitFile, junit), sameFile(dir, bundle.ReportFile, html))

@@ -76,14 +76,14 @@ func (c *Chart) sample(all *[3][]dot) {
 	}
 	drawn := len(all[0]) + len(all[1]) + len(all[2])
 	if len(thinned) == 0 {
-		c.Sampling = fmt.Sprintf("All %s operations are drawn.", text.Thousands(total))
+		c.Sampling = fmt.Sprintf("All %s operations are shown.", text.Thousands(total))
 		return
 	}
-	c.Sampling = fmt.Sprintf("%s of %s operations are drawn. The %s operations are sampled: each short interval shows "+
+	c.Sampling = fmt.Sprintf("%s of %s operations are shown. The %s operations are sampled: each short interval shows "+
 		"its fastest and slowest operation, and an even sample of the rest.",
 		text.Thousands(drawn), text.Thousands(total), strings.Join(thinned, " and the "))
 	if bad <= maxBadDots {
-		c.Sampling += " Every failed or unknown operation is drawn."
+		c.Sampling += " Every failed or unknown operation is shown."
 	}
 }
 
