@@ -145,17 +145,22 @@ func TestExitCodes(t *testing.T) {
 	}
 }
 
-func TestManual(t *testing.T) {
+func TestReadDifferences(t *testing.T) {
 	t.Parallel()
-	content, err := os.ReadFile(filepath.Join("../../..", differencesPage))
+	content, err := os.ReadFile(filepath.Join("../../..", differencesFile))
 	if err != nil {
 		t.Fatal(err)
 	}
-	if listed, err := readDifferences(string(content)); err != nil || len(listed) == 0 {
+	if listed, err := readDifferences(content); err != nil || len(listed) == 0 {
 		t.Errorf("got %v, %v", listed, err)
 	}
-	for _, bad := range []string{"| `a` | `b` | |", "| `a` | `(` | c |", "| `a` | `b` | c |\n| `a` | `d` | e |"} {
-		if _, err := readDifferences("\n## Expected differences\n|---|\n" + bad); err == nil {
+	for _, bad := range []string{
+		"a: {message: b}",
+		"a: {reason: c}",
+		"a: {message: (, reason: c}",
+		"a: {message: b, reason: c}\na: {message: d, reason: e}",
+	} {
+		if _, err := readDifferences([]byte(bad)); err == nil {
 			t.Errorf("%q is accepted", bad)
 		}
 	}

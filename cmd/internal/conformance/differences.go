@@ -4,14 +4,15 @@ import (
 	"fmt"
 	"regexp"
 	"slices"
-	"strings"
+
+	"go.yaml.in/yaml/v3"
 )
 
 // The conformance run executes the tests of nats.go on membershipd and on plain nats-server, the control. This file
 // reads the list of tests whose results are known to differ.
 
-// differencesPage is the document whose table defines the expected differences.
-const differencesPage = "docs/clients.md"
+// differencesFile lists the expected differences. Its path starts at the repository root.
+const differencesFile = "cmd/internal/conformance/differences.yaml"
 
 // difference describes a test that is expected to pass on the control, and to fail on membershipd with a known
 // message.
@@ -29,32 +30,22 @@ func (d difference) explains(messages []string) bool {
 		!slices.ContainsFunc(messages, func(m string) bool { return !d.message.MatchString(m) })
 }
 
-// row matches a table row, and captures the test's name, the regular expression for its message, and the reason.
-var row = regexp.MustCompile("^\\| `([^`]+)` \\| `([^`]+)` \\| (\\S.*) \\|$")
-
-// readDifferences parses the table under "Expected differences" in the text of differencesPage.
-func readDifferences(page string) (differences, error) {
-	const heading = "\n## Expected differences\n"
-	_, section, found := strings.Cut(page, heading)
-	if !found {
-		return nil, fmt.Errorf("%s lacks the heading %q", differencesPage, strings.TrimSpace(heading))
+// readDifferences parses the content of differencesFile.
+func readDifferences(content []byte) (differences, error) {
+	var entries map[string]struct{ Message, Reason string } // the decoder refuses a test that is listed twice
+	if err := yaml.Unmarshal(content, &entries); err != nil {
+		return nil, fmt.Errorf("%s: %w", differencesFile, err)
 	}
-	section, _, _ = strings.Cut(section, "\n## ")
-	_, table, _ := strings.Cut(section, "---|\n")
 	listed := differences{}
-	for line := range strings.SplitSeq(table, "\n") {
-		if line == "" {
-			break
+	for test, entry := range entries {
+		if entry.Message == "" || entry.Reason == "" {
+			return nil, fmt.Errorf("%s: %s needs a message and a reason", differencesFile, test)
 		}
-		cells := row.FindStringSubmatch(line)
-		if cells == nil || listed[cells[1]] != (difference{}) {
-			return nil, fmt.Errorf("%s: each row needs a `test` of its own, a `message` and a reason: %s", differencesPage, line)
-		}
-		message, err := regexp.Compile(cells[2])
+		message, err := regexp.Compile(entry.Message)
 		if err != nil {
-			return nil, fmt.Errorf("%s: %w", differencesPage, err)
+			return nil, fmt.Errorf("%s: %s: %w", differencesFile, test, err)
 		}
-		listed[cells[1]] = difference{message: message, reason: cells[3]}
+		listed[test] = difference{message: message, reason: entry.Reason}
 	}
 	return listed, nil
 }

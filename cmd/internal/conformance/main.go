@@ -2,8 +2,8 @@
 // membershipd cluster, and against three plain nats-servers as the control.
 //
 // It patches a copy of nats.go so that the tests use these clusters (suite.go), runs each test on both clusters, called
-// sides (run.go, side.go), and compares the outcomes (verdict.go). It reads the expected differences from the table in
-// docs/clients.md, so that the manual cannot omit one. 'make conformance' builds and runs it.
+// sides (run.go, side.go), and compares the outcomes (verdict.go). It reads the expected differences from
+// differences.yaml. 'make conformance' builds and runs it.
 //
 // # Results
 //
@@ -124,11 +124,11 @@ func newWorkspace(out string) (w workspace, err error) {
 // buildAndRunTests builds and runs the selected tests. It returns an error only if the setup fails; errors while
 // running tests are recorded in the report.
 func (o *options) buildAndRunTests(ctx context.Context, w workspace) (*report, error) {
-	page, err := os.ReadFile(filepath.Join(w.sourceDir, differencesPage))
+	content, err := os.ReadFile(filepath.Join(w.sourceDir, differencesFile))
 	if err != nil {
 		return nil, err
 	}
-	listed, err := readDifferences(string(page))
+	listed, err := readDifferences(content)
 	if err != nil {
 		return nil, err
 	}

@@ -101,7 +101,7 @@ func (r result) details() (text string) {
 	if r.Verdict == skipped {
 		return indent + cmp.Or(cmp.Or(r.Control.Messages...), "upstream skips it without a reason") + "\n"
 	}
-	if r.Verdict == expected { // a documented difference, which its reason explains
+	if r.Verdict == expected { // a listed difference, which its reason explains
 		return text
 	}
 	side := func(name string, t tally) string {

@@ -11,8 +11,8 @@ import (
 // failure count is compared with the control's.
 //
 // The two sides are membershipd (the daemon) and plain nats-server (the control). An attempt is one run of a top-level
-// test on one side, with an outcome for the test and each subtest. A test is "listed" if a documentation page
-// (differencesPage) says that it fails on membershipd with a certain message.
+// test on one side, with an outcome for the test and each subtest. A test is "listed" if differencesFile says that it
+// fails on membershipd with a certain message.
 
 // After an unexpected failure, a test gets at least minTries attempts, and up to maxTries while a verdict is "differs".
 const (
@@ -26,7 +26,7 @@ type verdict string
 const (
 	passed       verdict = "passed"        // passes on both sides
 	skipped      verdict = "skipped"       // needs a setup that the clusters lack, or nats.go skips it
-	expected     verdict = "expected"      // fails on membershipd as differencesPage says
+	expected     verdict = "expected"      // fails on membershipd as differencesFile says
 	flaky        verdict = "flaky"         // passes on both sides, but not in every attempt
 	bothFail     verdict = "both-fail"     // passes on neither side
 	controlFails verdict = "control-fails" // passes only on membershipd
@@ -55,10 +55,10 @@ type result struct {
 	Tries      int     `json:"tries"`
 	Daemon     tally   `json:"daemon"`
 	Control    tally   `json:"control"`
-	Reason     string  `json:"reason,omitempty"` // from differencesPage, or a description of the crash
+	Reason     string  `json:"reason,omitempty"` // from differencesFile, or a description of the crash
 }
 
-// count tallies the named test's outcomes. d is the test's entry in differencesPage, or zero; failures with the message
+// count tallies the named test's outcomes. d is the test's entry in differencesFile, or zero; failures with the message
 // that d gives count as expected.
 func count(name string, attempts []attempt, d difference) (t tally) {
 	for _, attempt := range attempts {
