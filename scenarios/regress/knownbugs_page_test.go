@@ -1,20 +1,19 @@
 package regress_test
 
 // This file generates the tables of docs/known-bugs.md, except for the two about workarounds, which the tests of
-// sut/membershipd/internal/workaround generate. Each bug in bugs.yaml gets exactly one row.
+// sut/membershipd/internal/workaround generate. The page has a row for each bug that the daemon still has, and for each
+// nats-server bug whose link leads to the page. For all other bugs and findings, it links to the data files.
 
 import (
 	"fmt"
 	"os"
 	"path"
 	"regexp"
-	"slices"
 	"strings"
 	"testing"
 
 	"golang.org/x/mod/semver"
 
-	"github.com/unibus/unibus/scenarios/explore"
 	"github.com/unibus/unibus/scenarios/regress"
 	"github.com/unibus/unibus/sut/knownbugs"
 )
@@ -26,6 +25,7 @@ const (
 )
 
 // falsePositive is an open finding whose code means data loss, although no server could have avoided that loss.
+// It is not a bug of the daemon, so the page leaves it out.
 const falsePositive = "removed-and-restarted"
 
 func TestKnownBugsPage(t *testing.T) {
@@ -50,7 +50,6 @@ func TestKnownBugsPage(t *testing.T) {
 		t.Errorf("%s is outdated; run go test ./scenarios/regress -run KnownBugsPage -update", bugsPage)
 	}
 	checkLinksToPage(t, want)
-	checkFindingsAreLinked(t, want)
 }
 
 // checkLinksToPage checks the links that 'chaos check' and reports print. A link into the manual must lead to the
@@ -64,41 +63,24 @@ func checkLinksToPage(t *testing.T, page string) {
 	}
 }
 
-// checkFindingsAreLinked checks that the page links to each finding in nats-server. Files of membershipd's fixed bugs
-// are only regression tests. A bug with both a script and an unshrunk finding needs only the link to its script.
-func checkFindingsAreLinked(t *testing.T, page string) {
-	for _, file := range slices.Concat(findingFiles(t, ""), findingFiles(t, "generated"), findingFiles(t, "scripts")) {
-		f, err := explore.ReadFinding(file)
-		if err != nil {
-			t.Fatal(err)
-		}
-		linked := strings.Contains(page, file) || strings.Contains(page, "testdata/scripts/"+path.Base(file))
-		if f.Build != "membershipd" && !linked {
-			t.Errorf("%s does not link to %s; add the finding to bugs.yaml or findings.yaml", bugsPage, file)
-		}
-	}
-}
-
 // generateTables returns the generated parts of the page by name.
 func generateTables(t *testing.T) map[string]string {
 	findings := readFindings(t)
-	var shared, explored, upstream []knownbugs.Bug
+	var shared, unreported []knownbugs.Bug
 	for _, b := range knownBugs(t) {
 		switch {
-		case findings.remains(b.ID) || len(b.Shown) > 0: // has a row in remainingTable or reproducedTable
+		case findings.remains(b.ID): // has a row in remainingTable
 		case findings.Notes[b.ID].Shared:
 			shared = append(shared, b)
-		case b.Severity == "" || hasScript(b.ID):
-			explored = append(explored, b)
-		default:
-			upstream = append(upstream, b)
+		case linksToOwnRow(b):
+			unreported = append(unreported, b)
 		}
 	}
 	var openLosses, openOthers []openFinding
 	for _, f := range findings.Open {
 		switch {
-		case findings.remains(f.Name):
-		case f.Name != falsePositive && losesData(codeOf(t, root+findingPath("open", f.Name))):
+		case findings.remains(f.Name), f.Name == falsePositive:
+		case losesData(codeOf(t, root+findingPath("open", f.Name))):
 			openLosses = append(openLosses, f)
 		default:
 			openOthers = append(openOthers, f)
@@ -109,11 +91,8 @@ func generateTables(t *testing.T) map[string]string {
 		"open-losses": openLossesTable(openLosses),
 		"shared":      findings.sharedTable(shared),
 		"open":        openTable(openOthers),
-		"reproduced":  findings.reproducedTable(t),
-		"explored":    findings.exploredTable(explored),
-		"untraced":    findings.untracedTable(),
-		"older":       findings.olderTable(),
-		"upstream":    findings.upstreamTable(upstream),
+		"reproduced":  findings.reproducedCounts(t),
+		"unreported":  findings.unreportedTable(unreported),
 	}
 }
 
@@ -148,15 +127,15 @@ func (f findingsFile) remainingTable() string {
 }
 
 func openTable(open []openFinding) string {
-	table := tableHead("Finding", "What happens", "Cause", "What is known")
+	table := tableHead("Finding", "What happens")
 	for _, f := range open {
-		table += tableRow(link(f.Name, findingPath("open", f.Name)), f.What, f.Cause, f.Why)
+		table += tableRow(link(f.Name, findingPath("open", f.Name)), f.What)
 	}
 	return table
 }
 
-// reproducedTable describes the track record: the counts, and a row for each bug with the runs that fail and pass.
-func (f findingsFile) reproducedTable(t *testing.T) string {
+// reproducedCounts says how many failures the track record reproduces, and on which kind of server each one is absent.
+func (f findingsFile) reproducedCounts(t *testing.T) string {
 	var published []regress.PublishedBug
 	err := regress.WithAll(func(all []regress.PublishedBug) error {
 		published = all
@@ -166,13 +145,10 @@ func (f findingsFile) reproducedTable(t *testing.T) string {
 		t.Fatal(err)
 	}
 	var onRelease, onDaemon, onControl, documented int
-	table := tableHead("Bug", "What happens", "Impact", "Fails on", "Passes on", "Affected releases")
 	for _, p := range published {
-		passes := versions(p.Fixed)
 		switch {
 		case len(p.Fixed) == 0:
 			onControl++
-			passes = "control: " + p.ControlNote
 		case semver.IsValid(p.Fixed[0]):
 			onRelease++
 		default:
@@ -181,73 +157,26 @@ func (f findingsFile) reproducedTable(t *testing.T) string {
 		if f.Notes[p.ID].Documented {
 			documented++
 		}
-		b := knownbugs.Find(p.ID)
-		table += tableRow(bugName(b), f.description(b), f.impact(b), versions(p.Affected), passes, releasesOf(b))
 	}
 	return fmt.Sprintf("`chaos` reproduces %d failures of nats-server, %d of which are documented behaviour.\n"+
 		"The passing run uses another nats-server release for %d failures, membershipd for %d, "+
-		"and a control for %d.\n\n",
-		len(published), documented, onRelease, onDaemon, onControl) + table
+		"and a control for %d.\n",
+		len(published), documented, onRelease, onDaemon, onControl)
 }
 
 func (f findingsFile) sharedTable(bugs []knownbugs.Bug) string {
-	table := tableHead("Bug", "What happens", "Evidence")
+	table := tableHead("Bug", "What happens")
 	for _, b := range bugs {
-		table += tableRow(bugName(b), f.description(b), f.evidence(b))
+		table += tableRow(bugName(b), f.description(b))
 	}
 	return table
 }
 
-func (f findingsFile) exploredTable(bugs []knownbugs.Bug) string {
-	table := tableHead("Bug", "What happens", "Impact", "Releases", "Evidence")
+// unreportedTable describes the nats-server bugs that have neither an upstream report nor a finding to link to.
+func (f findingsFile) unreportedTable(bugs []knownbugs.Bug) string {
+	table := tableHead("Bug", "What happens", "Impact")
 	for _, b := range bugs {
-		table += tableRow(bugName(b), f.description(b), f.impact(b), releasesOf(b), f.evidence(b))
-	}
-	return table
-}
-
-// evidence says how a bug that exploration found can be reproduced, and how well its cause is known.
-func (f findingsFile) evidence(b knownbugs.Bug) string {
-	evidence := "no file"
-	switch {
-	case hasScript(b.ID):
-		evidence = link("script", findingPath("scripts", b.ID))
-	case path.Ext(b.Link) == ".json":
-		evidence = "simulation"
-	}
-	if cause := f.Notes[b.ID].Cause; cause != "" {
-		evidence += ", cause " + cause
-	}
-	return evidence
-}
-
-func (f findingsFile) untracedTable() string {
-	table := tableHead("Finding", "Harm", "What happens")
-	for _, u := range f.Untraced {
-		table += tableRow(link(u.Name, findingPath("untraced", u.Name)), u.Harm, u.What)
-	}
-	return table
-}
-
-func (f findingsFile) olderTable() string {
-	table := tableHead("Finding or flags", "Seen on", "What happens")
-	for _, o := range f.Older {
-		source := "`" + o.Flags + "`"
-		if o.Name != "" {
-			source = link(o.Name, findingPath("", o.Name))
-		}
-		table += tableRow(source, o.Release, o.What)
-	}
-	return table
-}
-
-// upstreamTable lists the bugs that were not reproduced, with the most recently fixed first.
-func (f findingsFile) upstreamTable(bugs []knownbugs.Bug) string {
-	lastFix := func(b knownbugs.Bug) string { return b.Releases[len(b.Releases)-1].Until }
-	slices.SortStableFunc(bugs, func(a, b knownbugs.Bug) int { return semver.Compare(lastFix(b), lastFix(a)) })
-	table := tableHead("Bug", "What happens", "Impact", "Affected releases")
-	for _, b := range bugs {
-		table += tableRow(bugName(b), f.description(b), f.impact(b), releasesOf(b))
+		table += tableRow(bugName(b), f.description(b), f.impact(b))
 	}
 	return table
 }
@@ -276,31 +205,6 @@ func (f findingsFile) impact(b knownbugs.Bug) string {
 	return strings.Join(words, ", ")
 }
 
-// releasesOf describes the affected releases. A bug without a fix gets no range, because older releases were not tried.
-func releasesOf(b knownbugs.Bug) string {
-	if len(b.Releases) == 0 {
-		return "seen on " + versions(b.Shown)
-	}
-	if first := b.Releases[0]; first.Until == "" {
-		return "seen on " + versions(slices.Compact(append([]string{first.From}, b.Shown...)))
-	}
-	var spans []string
-	for _, s := range b.Releases {
-		span := "from " + s.From
-		if s.Until != "" && b.FixedIn(s.From) == s.Until {
-			span += ", fixed in " + s.Until
-		} else if s.Until != "" {
-			span += ", not in " + s.Until // that release predates the bug in its line, so it is not a fix
-		}
-		spans = append(spans, span)
-	}
-	return withoutV(strings.Join(spans, "; "))
-}
-
-func versions(releases []string) string { return withoutV(strings.Join(releases, ", ")) }
-
-func withoutV(text string) string { return strings.ReplaceAll(text, "v2.", "2.") }
-
 // bugName returns the first cell of a bug's row: a link to its report or file, or else the anchor of the row.
 func bugName(b knownbugs.Bug) string {
 	if linksToOwnRow(b) {
@@ -312,11 +216,6 @@ func bugName(b knownbugs.Bug) string {
 func linksToOwnRow(b knownbugs.Bug) bool { return b.Link == bugsPage+"#"+b.ID }
 
 func anchor(id string) string { return `<a id="` + id + `"></a>` }
-
-func hasScript(id string) bool {
-	_, err := os.Stat(root + findingPath("scripts", id))
-	return err == nil
-}
 
 // findingPath returns the path of a finding file from the repository root.
 func findingPath(dir, name string) string { return path.Join(testdataDir, dir, name+".json") }

@@ -39,7 +39,7 @@ type remainingLoss struct{ Name, Workaround, When, What string }
 // An openFinding is a failure of the daemon that is not confirmed as fixed.
 type openFinding struct{ Name, What, Cause, Why string }
 
-// A bugNote holds facts about a bug in bugs.yaml that only the manual shows.
+// A bugNote holds further facts about a bug in bugs.yaml, which no program needs.
 type bugNote struct {
 	Text, Cause        string
 	Shared, Documented bool
@@ -95,6 +95,45 @@ func TestEachFindingIsDescribed(t *testing.T) {
 			t.Errorf("findings.yaml has a note for %s, which is not in bugs.yaml", id)
 		}
 	}
+}
+
+// Files of membershipd's fixed bugs are only regression tests, and need no description. A script is named after its
+// bug, and so is the finding that it was shrunk from.
+func TestEachServerFindingIsDescribed(t *testing.T) {
+	described := map[string]bool{} // by path from the repository root
+	for _, b := range knownBugs(t) {
+		described[b.Link] = true
+		if script := findingPath("scripts", b.ID); exists(root + script) {
+			described[script] = true
+		}
+	}
+	for _, older := range readFindings(t).Older {
+		if older.Name == "" {
+			continue
+		}
+		file := findingPath("", older.Name)
+		described[file] = true
+		if !exists(root + file) {
+			t.Errorf("findings.yaml describes %s, which does not exist", file)
+		}
+	}
+	for _, dir := range []string{"", "generated", "scripts"} {
+		for _, file := range findingFiles(t, dir) {
+			f, err := explore.ReadFinding(file)
+			if err != nil {
+				t.Fatal(err)
+			}
+			name := strings.TrimSuffix(filepath.Base(file), ".json")
+			if f.Build != "membershipd" && !described[findingPath(dir, name)] && !described[findingPath("scripts", name)] {
+				t.Errorf("nothing describes %s; add the finding to bugs.yaml or findings.yaml", file)
+			}
+		}
+	}
+}
+
+func exists(file string) bool {
+	_, err := os.Stat(file)
+	return err == nil
 }
 
 func TestBugsOfTheDaemonAreListed(t *testing.T) {

@@ -1,5 +1,5 @@
 # What is known about the findings in this directory, and about the bugs that membershipd shares with nats-server.
-# docs/known-bugs.md is generated from this file and from sut/internal/serverbugs/bugs.yaml:
+# The tables of docs/known-bugs.md are generated from this file and from sut/internal/serverbugs/bugs.yaml:
 #
 #     go test ./scenarios/regress -run KnownBugsPage -update
 #
@@ -112,6 +112,8 @@ open:
 
 # Failures of plain nats-server 2.15.3 whose cause is unknown, one for each file in untraced/. A file stands for all
 # findings with the same symptom, options and faults. Add a file only if no row here and no known bug fits the failure.
+# Each was also tried eight times on membershipd, where no run lost data or stalled. Eight runs are too few to rule out
+# a rare failure.
 untraced:
 
 - {name: interest-lost, harm: loss, what: An interest stream loses a message after a consumer change and a kill.}
@@ -173,7 +175,8 @@ untraced:
 - {name: flush-loop, harm: wrong result, what: A deleted stream leaks a goroutine in `flushLoop`.}
 
 # Failures of old nats-server releases that are not in bugs.yaml. Each has either a file NAME.json in this directory or,
-# if it is too rare for a test, the flags of 'chaos explore' that found it.
+# if it is too rare for a test, the flags of 'chaos explore --sut nats-server@VERSION' that found it. The files did not
+# fail when they were replayed on nats-server 2.14.9 or 2.15.2.
 older:
 
 - name: rescale-kill
