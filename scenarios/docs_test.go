@@ -1,13 +1,13 @@
 package scenarios_test
 
 import (
-	"cmp"
 	"flag"
 	"fmt"
 	"io/fs"
 	"os"
 	"path"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 
@@ -40,25 +40,32 @@ func TestCatalogueListsEveryScenario(t *testing.T) {
 	}
 }
 
-// scenarioTable returns a Markdown table with the core scenarios, then the other default ones, then the nightly ones.
+// scenarioTable returns a Markdown table with a row for each family. It has only names, because 'chaos list' prints the
+// descriptions.
 func scenarioTable() string {
-	rows := map[string]string{}
+	var families []string
+	byDefault, nightly := map[string][]string{}, map[string][]string{} // scenario names by family
 	for _, s := range scenarios.All() {
-		set := "default"
+		if !slices.Contains(families, s.Family) {
+			families = append(families, s.Family)
+		}
+		name := "`" + s.Name + "`"
 		switch {
 		case s.Nightly:
-			set = "nightly"
+			nightly[s.Family] = append(nightly[s.Family], name)
 		case label.IsCore(s):
-			set = "core"
+			byDefault[s.Family] = append(byDefault[s.Family], "**"+name+"**")
+		default:
+			byDefault[s.Family] = append(byDefault[s.Family], name)
 		}
-		server := cmp.Or(string(s.Only), "any")
-		if s.Mode.NegativeControl {
-			server = "nats-server"
-		}
-		rows[set] += fmt.Sprintf("| `%s` | `%s` | %s | %s | %s |\n", s.Name, s.Family, set, server, s.Doc)
 	}
-	return "\n| scenario | family | set | server | what happens, and what must hold |\n|---|---|---|---|---|\n" +
-		rows["core"] + rows["default"] + rows["nightly"] + "\n"
+	var table strings.Builder
+	table.WriteString("\n| family | default scenarios | nightly scenarios |\n|---|---|---|\n")
+	for _, family := range families {
+		fmt.Fprintf(&table, "| `%s` | %s | %s |\n", family, strings.Join(byDefault[family], ", "),
+			strings.Join(nightly[family], ", "))
+	}
+	return table.String() + "\n"
 }
 
 // The manual links to the output of 'chaos coverage', and repeats its list of untested features.
