@@ -2,6 +2,7 @@
 package network
 
 import (
+	"slices"
 	"time"
 
 	"github.com/unibus/unibus/faults"
@@ -101,9 +102,14 @@ func Partitions() []engine.Scenario {
 }
 
 func partition(name, what string, phases ...partitionPhase) engine.Scenario {
+	promise := "a majority keeps accepting writes, a minority acknowledges none"
+	leavesMajority := func(p partitionPhase) bool { return p.minority != all }
+	if !slices.ContainsFunc(phases, leavesMajority) {
+		promise = "no node reports ready or acknowledges writes"
+	}
 	return engine.Scenario{
 		Name: name, Family: "partition", Seconds: 5 + 22*len(phases),
-		Doc:   what + ": a majority keeps accepting writes, a minority acknowledges none, and no acknowledged write is lost",
+		Doc:   what + ": " + promise + ", and no acknowledged write is lost",
 		Needs: []cluster.Capability{cluster.CapLifecycle, cluster.CapPartition},
 		Steps: func(p *engine.Plan) []engine.Step {
 			var steps []engine.Step
