@@ -83,8 +83,8 @@ type Options struct {
 
 	// Name is shown by monitoring.
 	Name string
-	// InboxPrefix must be "_INBOX_<user>" for a user whose replies are private (see [InboxPrefix]); ""
-	// for nats.go's own.
+	// InboxPrefix replaces nats.go's default prefix for reply subjects. It can stay empty, because membershipd maps the
+	// default prefix to the user's private inbox. Otherwise use [InboxPrefix] with the user's name or public key.
 	InboxPrefix string
 
 	// Background returns from Connect at once and connects in the background for as long as it takes.

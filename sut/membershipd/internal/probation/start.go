@@ -14,9 +14,12 @@ import (
 // This file begins probations when the node starts. It hooks into the server, because a probation must begin before
 // the replica first expires a message or applies a log entry.
 //
-// A replica that was offline may have missed writes and configuration updates. On probation it is therefore
-// suspended: it expires no messages and serves no reads until it has the current configuration, has caught up, and
-// has been compared with its peers.
+// A replica that was offline may have missed writes and configuration updates. A probation that begins at the start
+// therefore suspends the replica: it expires no messages and serves no reads. The probation normally ends when the
+// replica has the current configuration, has caught up, and agrees with its peers. There are exceptions, so that
+// probation causes no outage: the wait for the configuration ends if the meta group has no leader, and the comparison
+// can be waived if peers do not answer. A replica that differs from its peers resumes expiry, but still serves no
+// reads. See [Manager.advance] and [Manager.mayServe].
 //
 // The type replica holds the state of one probation. Its local field, a seam.Machine, is nats-server's stream object.
 // The server first opens a stream's store (StreamOpened), and later starts to apply its Raft log (StreamStarts).

@@ -9,9 +9,10 @@ import (
 )
 
 // This file frees disk space that a file store's own compaction does not. The store keeps messages in numbered files
-// called blocks. Removing a message leaves its record in its block, and appends a tombstone, a record that names the
-// message, to the last block. The index is the file index.db, which a starting server trusts instead of reading the
-// blocks.
+// called blocks. Removing a message usually leaves its record in its block. A tombstone, which is a record appended to
+// the last block, then marks the message as removed. nats-server writes a tombstone for an explicit deletion, but not
+// when a limit evicts a message or when the whole block can be deleted; package replay adds the tombstones that are
+// needed in those cases. The index is the file index.db, which a starting server trusts instead of reading the blocks.
 //
 // An expression such as *blockBytes.of(b) is a private field of the server's block or store (layout.go).
 
