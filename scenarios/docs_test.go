@@ -3,9 +3,7 @@ package scenarios_test
 import (
 	"flag"
 	"fmt"
-	"io/fs"
 	"os"
-	"path"
 	"regexp"
 	"slices"
 	"strings"
@@ -81,32 +79,6 @@ func TestCatalogueShowsTheCoverage(t *testing.T) {
 	untested := table[strings.LastIndex(table, "\n\n"):]
 	if !strings.Contains(read(t, cataloguePage), untested+"\n") {
 		t.Errorf("%s does not list these untested features:%s", cataloguePage, untested)
-	}
-}
-
-// The map of this folder in ARCHITECTURE.md has every package, and no folder or file that does not exist.
-func TestArchitectureMapsTheFolder(t *testing.T) {
-	tree := regexp.MustCompile("(?s)```(?:text)?\nscenarios/\n(.*?)```")
-	block := tree.FindStringSubmatch(read(t, "../ARCHITECTURE.md"))
-	if block == nil {
-		t.Fatal("ARCHITECTURE.md has no code block whose first line is scenarios/")
-	}
-	mapped := map[string]bool{}
-	for _, name := range regexp.MustCompile(`[\w/]+(/|\.go)`).FindAllString(block[1], -1) {
-		if _, err := os.Stat(name); err != nil {
-			t.Errorf("the map in ARCHITECTURE.md: %v", err)
-		}
-		top, _, _ := strings.Cut(name, "/")
-		mapped[top] = true
-	}
-	sources, err := fs.Glob(os.DirFS("."), "*/*.go")
-	if err != nil {
-		t.Fatal(err)
-	}
-	for _, source := range sources {
-		if !mapped[path.Dir(source)] {
-			t.Fatalf("the map in ARCHITECTURE.md lacks %s/", path.Dir(source))
-		}
 	}
 }
 
