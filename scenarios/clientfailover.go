@@ -102,7 +102,7 @@ func dataplaneFailover(
 	follower := catalogue.Phase(name+"-follower", fault, catalogue.OrdersFollower())
 	leader := catalogue.Phase(name+"-leader", fault, catalogue.OrdersLeader())
 	return engine.Scenario{
-		Name: "dataplane-" + name, Family: "dataplane-failover", Seconds: 20,
+		Name: "dataplane-" + name, Family: "dataplane-failover", Seconds: 20, Revision: 1,
 		Doc: fmt.Sprintf("a stream follower %s, then the stream leader, with eight kinds of client connected: "+
 			"every client fails over to another node, and consumers skip no message", verbPhrase),
 		Needs: []cluster.Capability{cluster.CapLifecycle},
@@ -270,7 +270,9 @@ func dataplaneSafetyClaims(r *engine.Run) []reports.Claim {
 				MinClients: clientsPerKind, MinDeliveries: 200, Complete: true}),
 		engine.Claim("kv-watcher", "The watchers receive revisions in order, up to the last value of every key.",
 			check.Consumers{Target: traffic.OrdersBucket, Kinds: []string{"watch"}, Clients: []string{"watch-"},
-				MinClients: clientsPerKind, MinDeliveries: 50}),
+				MinClients: clientsPerKind, MinDeliveries: 50,
+				Complete: r.Plan.Revision >= 1, // stored runs of revision 0 were not checked for the last values
+			}),
 
 		// The cluster recovered after each fault, and its nodes have the same consumer state and the same messages.
 		engine.ConsumersAgree(traffic.OrdersConsumer),
