@@ -49,14 +49,14 @@ func fastGapsAfterKill(*engine.Run) fastGaps {
 }
 
 // fastGapsAfterFreeze returns longer limits, because a frozen node keeps its connections open and is detected only by
-// its silence. The limit is 3.8 s with the shortest --failover-after, which is how long membershipd tolerates a silent
-// leader. JetStream clients wait for the new leader, so their limit grows with that setting.
+// its silence. Core NATS clients get 3.8 s. JetStream clients also wait for a new leader, so they get 3.1 s more than
+// --failover-after, which is how long membershipd tolerates a silent leader.
 func fastGapsAfterFreeze(r *engine.Run) fastGaps {
 	return fastGaps{core: catalogue.FastSilenceGap, jetStream: catalogue.AdjustForFailover(r, catalogue.FastSilenceGap)}
 }
 
 const (
-	// clientsPerKind is one client for each node. There are twice as many publishers.
+	// clientsPerKind is one client for each node. Each kind has at least that many clients.
 	clientsPerKind = 3
 	// strandedAfter applies at the end of a fault: a client that has had no success for this long has not failed
 	// over, even if its gap is still within the limit.
@@ -71,7 +71,7 @@ type clientKind struct {
 }
 
 // clientKinds lists the clients whose gaps are checked. Responders are left out, because the requesters' gaps cover
-// them. The order is part of the stored claims.
+// them. Do not reorder the list: 'chaos gate' derives the claims of a stored run again, and requires them to match.
 var clientKinds = []clientKind{
 	{label: "key-value", prefix: "kv", jetStream: true},
 	{label: "ordered consumers", prefix: "ordered", jetStream: true},
@@ -93,7 +93,6 @@ func dataplaneFailovers() []engine.Scenario {
 }
 
 // dataplaneFailover returns the scenario that injects a fault into a stream follower, and then into the stream leader.
-// verbPhrase describes the fault in the scenario's description.
 func dataplaneFailover(
 	name, verbPhrase string, fault faults.Constructor, fast func(*engine.Run) fastGaps,
 ) engine.Scenario {
@@ -108,12 +107,13 @@ func dataplaneFailover(
 		Needs: []cluster.Capability{cluster.CapLifecycle},
 		Observe: engine.Observe{
 			HealthHz: catalogue.ChartHz, // few health polls: only the report's chart uses them
-			// A simulated run must send the full traffic, or the pauses between operations would outlast a failover.
+			// On simulated machines the clients normally send less. Here their pauses would then outlast a failover.
 			MinDensity: 1,
 		},
 		Steps: func(p *engine.Plan) []engine.Step {
 			steps := slices.Concat(
-				// Late responses from the lost node must not count as a failover, so each phase first waits for them.
+				// The gaps are measured from just before the fault. Late responses from the lost node must not count as
+				// a failover, so each phase first waits for them.
 				follower.StepsFromInjection(catalogue.AwaitInFlightReplies()),
 				leader.StepsFromInjection(catalogue.AwaitInFlightReplies()),
 				[]engine.Step{engine.Hold("last deliveries", 2*time.Second)},
@@ -174,15 +174,19 @@ func withRecommendedClientSettings(p *engine.Plan, clients []workload.Workload) 
 // gapClaims limits the gaps during one phase: of all clients, of the lost node's core NATS clients, and of the lost
 // node's JetStream clients. maxGap is the limit for all clients of a build without fast failover.
 func gapClaims(r *engine.Run, phase catalogue.FaultPhase, fast fastGaps, maxGap time.Duration) []reports.Claim {
-	maxCore, maxJetStream := maxCoreGap, maxLeaderLostGap
-	if r.FastFailover() {
-		maxGap, maxCore, maxJetStream = fast.jetStream, fast.core, fast.jetStream
-	}
 	core, jetStream := clientsOfLostNode(r, phase)
+	if r.FastFailover() {
+		return []reports.Claim{
+			allClientsServed(phase, fast.jetStream),
+			clientsFailOver(phase, "-core-moved", "Core NATS", core, fast.core),
+			clientsFailOver(phase, "-jetstream-moved", "JetStream", jetStream, fast.jetStream),
+		}
+	}
 	return []reports.Claim{
 		allClientsServed(phase, maxGap),
-		clientsFailOver(phase, "-core-moved", "Core NATS", core, maxCore),
-		clientsFailOver(phase, "-jetstream-moved", "JetStream", jetStream, maxJetStream),
+		clientsFailOver(phase, "-core-moved", "Core NATS", core, maxCoreGap),
+		// In the follower's phase, the first claim is stricter and covers these clients too.
+		clientsFailOver(phase, "-jetstream-moved", "JetStream", jetStream, maxLeaderLostGap),
 	}
 }
 
@@ -261,6 +265,8 @@ func dataplaneSafetyClaims(r *engine.Run) []reports.Claim {
 		traffic.KVLinearizable(r, minKVOps),
 		traffic.KVDurable(), // every key ends with its last acknowledged value
 
+		// Kinds selects the deliveries to check. Clients has name prefixes, so that a client without any delivery is
+		// checked too.
 		engine.Claim("pull-consumer",
 			"The pull consumer skips no message, and no message is redelivered after its ack was confirmed.",
 			check.Consumers{Target: traffic.OrdersStream, Kinds: []string{"pull"},

@@ -77,7 +77,8 @@ func coldStartSteps(p *engine.Plan, firstStarts, restarts []startCase) []engine.
 		}
 		steps = append(steps, c.start(i+1)...)
 	}
-	// From here on, clients write to a stream and a bucket. MoreOps waits for a number of successful operations.
+	// From here on, clients write to a stream and a bucket. MoreOps waits for a number of successful operations,
+	// before the first restart and then between restarts.
 	steps = append(steps, engine.StartLoad(traffic.Writers(p)...), engine.MoreOps(traffic.OpsBefore))
 	for i, c := range restarts {
 		steps = append(steps, c.stop()...)
@@ -92,11 +93,11 @@ func coldStartSteps(p *engine.Plan, firstStarts, restarts []startCase) []engine.
 }
 
 // recoveredWithAllData claims that the cluster converged after every start, that no acknowledged write is lost, that
-// the bucket is linearizable, and that the nodes' files agree. The minimum counts, here and in enough, keep an idle
-// run from passing: below them, a claim is inconclusive.
-func recoveredWithAllData(r *engine.Run, enough check.Preconditions) []reports.Claim {
+// the bucket is linearizable, and that the nodes' files agree. The minimum counts keep an idle run from passing:
+// below them, a claim is inconclusive.
+func recoveredWithAllData(r *engine.Run, minTraffic check.Preconditions) []reports.Claim {
 	const minAckedPublishes, minKVOps = 100, 100
-	return traffic.WriterClaims(r, minAckedPublishes, minKVOps, enough)
+	return traffic.WriterClaims(r, minAckedPublishes, minKVOps, minTraffic)
 }
 
 // startCase is one cold start.
@@ -189,7 +190,8 @@ func killAndWipeAll() engine.Step {
 }
 
 // wipedMajority returns the scenario in which two nodes with empty disks start before the only node that has the data.
-// The empty nodes are a majority. If they elected a leader, its empty state could replace the data.
+// The empty nodes are a majority. If they elected a leader, its empty state could replace the data. nats-server
+// prevents that by counting the vote of an empty log only if all nodes vote.
 func wipedMajority() engine.Scenario {
 	return engine.Scenario{
 		Name: "wiped-majority", Family: "cold-start", Seconds: 60, Nightly: true,

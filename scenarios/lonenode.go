@@ -20,8 +20,9 @@ import (
 	"github.com/unibus/unibus/sut/cluster/observe"
 )
 
-// This file tests one node of three that runs without its peers. Such a node has no Raft quorum, so it must acknowledge
-// no write, and its health endpoints must say so. The claims call those endpoints probes:
+// This file tests one node of three that runs without its peers. The nodes run membershipd, a daemon that embeds
+// nats-server. A lone node has no Raft quorum, so it must acknowledge no write, and its health endpoints must say so.
+// The claims call those endpoints probes:
 //
 //	"ready"    /healthz  a write can reach a quorum  must fail
 //	"traffic"  /readyz   for load balancers          must fail
@@ -29,7 +30,14 @@ import (
 //
 // The steps record a history, in which a mark names a moment. The claims are checked against that history after the
 // run, each over the whole run or over the window between two marks. Their minimum counts (MinOps, MinHz and so on)
-// keep an idle run from passing: below them, a claim is inconclusive.
+// keep an idle run from passing: below them, a claim is inconclusive. MinBefore, MinDuring and MinAfter count the
+// operations before, during and after the fault that removes the peers.
+//
+// Three helpers recur:
+//   - waitfor.Evidence(mark) comes before that mark is set. It waits until the claims whose window ends there have
+//     enough evidence to be decided.
+//   - engine.Converge waits until all nodes are ready, and all replicas are current and identical.
+//   - catalogue.WithStartTurn makes its steps take turns with the node starts of other test clusters on this machine.
 
 const (
 	// startedAloneFor is how long a node is watched after it starts without a quorum. It exceeds nats-server's election
@@ -88,10 +96,6 @@ func loneNode(id cluster.NodeID) engine.Scenario {
 
 // firstStartAlone returns steps that start the nodes one by one with empty stores. The marks "empty-alone",
 // "empty-second" and "empty-third" precede the three starts.
-//
-// Three helpers recur in this file. waitfor.Evidence(mark) waits until the claims whose window ends at mark can be
-// decided. engine.Converge waits until all nodes are ready, and all replicas are current and identical.
-// catalogue.WithStartTurn makes its steps take turns with the node starts of other test clusters on this machine.
 func firstStartAlone(first, second, third cluster.NodeID) []engine.Step {
 	// No stream can be created yet, so the first clients write to membershipd's settings through its control API.
 	settingsClients := &workload.Control{Clients: traffic.ControlClients, Keys: traffic.ControlKeys, Rate: 4}
@@ -152,8 +156,8 @@ func restartAlone(first, second, third cluster.NodeID) []engine.Step {
 func restartAloneClaims(r *engine.Run, node, second string) []reports.Claim {
 	alone := engine.Window("ran-alone", "ran-second")
 	twoNodes := engine.Window("ran-second", "ran-third")
-	// The limit is 30 s, which allows for an election or two. membershipd's fast failover does not wait for the
-	// election timeout, and gets 10 s, mostly for the node's start on a busy machine.
+	// The limit is 30 s, which allows for an election or two. A membershipd that campaigns without waiting for
+	// the election timeout ("fast failover") gets 10 s, mostly for the node's start on a busy machine.
 	maxRecovery := catalogue.LimitForBuild(r, catalogue.FastWriteRecovery, catalogue.MaxWriteRecovery)
 	return []reports.Claim{
 		catalogue.NeverReady("never-ready-after-run",
@@ -186,7 +190,7 @@ func killPeers(peers faults.Selector) []engine.Step {
 	)
 }
 
-// peersGone is the window in which a node's peers are dead or frozen.
+// peersGone is the window in which a node has been left alone: its peers are dead or frozen.
 var peersGone = engine.Window("left", "left-end")
 
 func peersKilledClaims(r *engine.Run, node string) []reports.Claim {
@@ -234,7 +238,7 @@ func LoneLeader() engine.Scenario {
 				engine.StartLoad(traffic.Orders()),
 				engine.MoreOps(100),
 				engine.Choose("survivor", faults.MetaLeader()),         // remembers the node under this name
-				traffic.MakeLeaderOf("survivor", traffic.OrdersStream), // so that it does not follow a dead leader
+				traffic.MakeLeaderOf("survivor", traffic.OrdersStream), // only a stream leader could acknowledge a write
 			}
 			return append(steps, killPeers(engine.NotChosen("survivor"))...)
 		},
@@ -327,7 +331,7 @@ func frozenPeersClaims(r *engine.Run) []reports.Claim {
 	// Few writes can be attempted, because each of them may block its client until it times out after 3 s.
 	const minAttempts = 3
 	return append(traffic.SettingsClaims(r),
-		survivorNotReady(r, nil),
+		survivorNotReady(r, nil), // any reason is accepted
 		engine.Claim("no-ack-left", "No new write is acknowledged without a quorum.",
 			check.NoAck{Window: peersGone, MinAttempts: minAttempts}),
 		engine.Converged(r),

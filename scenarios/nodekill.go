@@ -26,7 +26,7 @@ const (
 	// all replicas are current and identical.
 	patientKills = 3
 	// hastyKills is the number of kills that follow without that wait. The next node dies while the previous one may
-	// still be catching up, which is where published nats-server bugs were found.
+	// still be catching up, so the new leader may have to be elected with a lagging replica's vote.
 	hastyKills = 3
 )
 
@@ -50,7 +50,7 @@ func nodeKill() engine.Scenario {
 		Doc: "the stream leader, the meta leader and a follower are killed in turn, first with time to recover between " +
 			"kills and then without: no acknowledged write is lost, and writes continue",
 		Needs:   []cluster.Capability{cluster.CapLifecycle},
-		Observe: engine.Observe{MinDensity: 0.5}, // a simulated run sends half of the usual traffic, not a tenth
+		Observe: engine.Observe{MinDensity: 0.5}, // on simulated machines, send half of the traffic, not a tenth
 		Steps:   nodeKillSteps,
 		Claims:  nodeKillClaims,
 	}
@@ -65,10 +65,13 @@ func nodeKillSteps(p *engine.Plan) []engine.Step {
 	for i := range patientKills {
 		// A phase kills the node, runs the given steps, restarts the node and waits for convergence. It sets the marks
 		// "kill-1" and "kill-1-end", and so on, around the time that the node is down.
+		//
+		// waitfor.Evidence checks the claims that end at a mark as if that mark were set now. So here it waits until
+		// the clients are served again after this kill.
 		kill := catalogue.Phase(catalogue.KillLabel(i), faults.Kill(), victims[i%len(victims)])
 		steps = append(steps, kill.Steps(
 			catalogue.AwaitInFlightReplies(), // late acks from the dead node must not count as a failover
-			waitfor.Evidence("kills-end"),    // until the claims that end at this mark hold: clients are served again
+			waitfor.Evidence("kills-end"),
 		)...)
 	}
 	for i := range hastyKills {
@@ -83,7 +86,8 @@ func nodeKillSteps(p *engine.Plan) []engine.Step {
 	}
 	steps = append(steps, engine.Converge("after the last kill"), waitfor.Evidence("kills-end"), engine.Mark("kills-end"))
 
-	// UnderLoad starts the cluster and the clients before the steps, and reads all data back after them.
+	// UnderLoad starts the cluster and the clients before the steps, and reads all data back after them. The clients
+	// get the retries and heartbeats that docs/clients.md recommends.
 	return catalogue.UnderLoad(withRecommendedClientSettings(p, traffic.Standard(p)), steps...)
 }
 
@@ -92,6 +96,7 @@ func nodeKillClaims(r *engine.Run) []reports.Claim {
 	return slices.Concat(
 		// No acknowledged write is lost or duplicated, the bucket is linearizable, consumers miss nothing, and the
 		// replicas agree. The minimum counts keep an idle run from passing: below them, a claim is inconclusive.
+		// MinBefore, MinDuring and MinAfter count operations before the first fault, during faults and after the last.
 		traffic.StandardClaims(r, traffic.Minimum{Acked: 300, KVOps: 200},
 			check.Preconditions{MinOps: 800, MinBefore: 100, MinDuring: 100, MinAfter: 20}),
 		[]reports.Claim{engine.ConsumersAgree(traffic.JobsConsumer)}, // all nodes have the same work queue consumer state
@@ -130,7 +135,7 @@ func survivorsInRotation(r *engine.Run) []reports.Claim {
 	var claims []reports.Claim
 	for i := range patientKills {
 		name := catalogue.KillLabel(i)
-		killed := r.Chosen[name]
+		killed := r.Chosen[name] // the node that the fault's selector picked
 		claims = append(claims, engine.Claim("in-rotation-"+name,
 			"While one node is down, the other nodes pass the health check for load balancers, even during elections.",
 			check.HealthCheck{

@@ -17,7 +17,8 @@ import (
 
 // This file tests the loss of the Raft quorum. Two of three nodes die by SIGKILL while clients write to R3 streams.
 // The survivor must acknowledge nothing, because it cannot replicate a write, and must stop reporting ready on
-// /healthz. Writes must resume as soon as one node is back, without waiting for the other.
+// /healthz. Writes must resume as soon as one node is back, without waiting for the other. The nodes run plain
+// nats-server, or membershipd, a daemon that embeds it and replaces a lost leader sooner ("fast failover").
 //
 // The steps record a history, in which a mark names a moment. The claims are checked against that history after the
 // run, each over the whole run or over the window between two marks. Each of the three outages has these marks:
@@ -55,6 +56,7 @@ func quorumLoss() engine.Scenario {
 			claims = append(claims, traffic.NoFalseReady()) // no node keeps reporting ready while clients cannot write
 			// No acknowledged write is lost or duplicated, the bucket is linearizable, consumers miss nothing, and the
 			// replicas agree. The minimum counts keep an idle run from passing: below them, a claim is inconclusive.
+			// MinBefore, MinDuring and MinAfter count operations before the first fault, during faults and after the last.
 			return append(claims, traffic.StandardClaims(r, traffic.Minimum{Acked: 200, KVOps: 100},
 				check.Preconditions{MinOps: 500, MinBefore: 100, MinDuring: 100, MinAfter: 20})...)
 		},

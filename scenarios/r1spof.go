@@ -35,7 +35,7 @@ const (
 	// settingsOps is the number of successful operations that the steps wait for between two events.
 	settingsOps = 40
 	// minOutageAttempts is the number of writes that the three clients must attempt during the outage. It is low
-	// because membershipd may wait 2 s for its audit trail before it refuses a write.
+	// because membershipd records each attempt in its audit stream, and may wait 2 s for that before it responds.
 	minOutageAttempts = 6
 
 	scaleTimeout = time.Minute      // for the response to the request that scales the buckets
@@ -125,7 +125,8 @@ func r1SPOFClaims(r *engine.Run) []reports.Claim {
 				WithinSeconds: catalogue.MaxWriteRecovery.Seconds(), // 30 s, which allows for an election or two
 			}),
 
-		// The run was a valid test: the faults took effect, clients were active, and the bucket was read back.
+		// The run was a valid test: the faults took effect, clients were active, and the bucket was read back
+		// completely ("drained").
 		engine.FaultsInForce(r),
 		engine.EnoughTraffic(
 			check.Preconditions{MinOps: 100, MinBefore: 20, MinDuring: minOutageAttempts, Drained: settings}),
@@ -141,7 +142,7 @@ func r1ToR3() engine.Scenario {
 			"no data is lost, and losing one node no longer stops the control plane",
 		Needs:   []cluster.Capability{cluster.CapLifecycle},
 		Cluster: engine.Cluster{Replicas: 1},
-		// A simulated run normally sends a tenth of the usual traffic, which is too little for these claims.
+		// On simulated machines the clients normally send a tenth of the traffic, which is too little for these claims.
 		Observe: engine.Observe{MinDensity: 0.25},
 		Steps:   r1ToR3Steps,
 		Claims:  r1ToR3Claims,

@@ -5,11 +5,11 @@
 //	  │                     │
 //	  └──> workload ──> history.Recorder    what is observed
 //	                        │
-//	          seal ──> check ──> report     evidence, verdict
+//	         store ──> check ──> report     evidence, verdict
 //
 // Start with [Scenario]. Its steps come from this package's functions ([StartAll], [Inject], [Converge] and so on),
-// from data ([Compile]), or from the scenario's own code ([Do]). Package traffic has the usual workloads and the claims
-// about them. Package enginetest checks a scenario without a cluster.
+// from step descriptions that can be stored ([Compile]), or from the scenario's own code ([Do]). Package traffic has
+// the usual workloads and the claims about them. Package enginetest checks a scenario without a cluster.
 package engine
 
 import (
@@ -27,7 +27,7 @@ import (
 //
 // The cluster runs the build under test, which is either plain nats-server or membershipd, a daemon that embeds
 // nats-server. A backend provides the nodes, as processes, containers or simulated machines. The user chooses both for
-// all scenarios of a run, in [Settings].
+// all scenarios at once, in [Settings].
 //
 // Name, Family, Doc, Seconds, Needs, Steps and Claims are required. The zero values of the other fields describe an
 // ordinary test of three nodes, named n1, n2 and n3.
@@ -44,17 +44,17 @@ type Scenario struct {
 	// Teardown runs last, and only if all steps ran. The nodes' stores have been read by then, so it may destroy data.
 	Teardown []Step
 	// Claims returns the claims to check. It is called after Steps, and may be called many times: by steps that wait
-	// for evidence, at the end of the run, and by 'chaos gate' when it checks a stored bundle.
+	// for evidence, at the end of the run, and by the deploy gate when it checks a stored bundle.
 	Claims func(r *Run) []reports.Claim
-	// Revision must be raised when the claims of a released scenario change. Each bundle records it. Steps and Claims
-	// read it from [Plan.Revision], so that they can still derive the claims of an older bundle.
+	// Revision must be raised when the claims change after a release of unibus has included them. Each bundle records
+	// it. Steps and Claims read it from [Plan.Revision], so that they can still derive the claims of an older bundle.
 	Revision int
 	// Command returns the command line that reports show for repeating the run. nil means [Settings.Command].
 	Command func(set Settings) string
 
 	Seconds int                  // the expected duration, by which the longest scenarios are started first
 	Load    Load                 // decides how many other scenarios may run in parallel
-	Nightly bool                 // leaves the scenario out unless it is named, or the run is a full one
+	Nightly bool                 // the scenario runs only if the user names it, or passes --full
 	Needs   []cluster.Capability // on a backend that lacks one, the scenario is reported as not run
 	Only    cluster.Kind         // restricts the scenario to membershipd or to nats-server; "" for both
 
@@ -69,7 +69,7 @@ type Scenario struct {
 // Load says how much of the test machine a scenario's cluster needs.
 type Load int
 
-// Loads of a cluster.
+// The runner uses these values to decide which scenarios may run at the same time.
 const (
 	Normal    Load = iota // it shares the machine with as many clusters as the CPUs allow
 	Light                 // it takes few writes for most of the run, so more clusters fit beside it
@@ -83,7 +83,7 @@ type Cluster struct {
 	// TLS encrypts client and route connections even if [Settings.PlainText] is set.
 	TLS bool
 	// Accounts names the NATS accounts in which the harness needs a user, besides the default account. The engine
-	// itself adds the accounts that it can see in the steps.
+	// itself adds the accounts that the steps' workloads and faults name.
 	Accounts []string
 	// Builds names the other builds that steps switch nodes to, such as "v2.14.3". They are built before the run.
 	Builds []string
@@ -141,7 +141,7 @@ type Mode struct {
 type Observe struct {
 	// HealthHz is how many times per second each health endpoint is polled. 0 means 12.
 	HealthHz float64
-	// Unsampled turns off the health polls and the test logins, for a scenario whose claims use neither.
+	// Unsampled turns off the health polls and the periodic login attempts, for a scenario whose claims use neither.
 	Unsampled bool
 	// MinDensity is the smallest share of the usual client traffic, from 0 to 1, that is enough for the claims. It
 	// matters only in the simulation, which otherwise sends a tenth to save time.
@@ -150,18 +150,18 @@ type Observe struct {
 	// PreciseConvergence polls for convergence at the full rate even in the simulation, so that the time to converge is
 	// accurate to a tenth of a second.
 	PreciseConvergence bool
-	// ConvergeTimeout is how long [Converge] waits. If it is set, the run continues after that timeout, and also when
-	// clients are no longer served, so that the data is still read back. 0 means that the run ends after one minute.
+	// ConvergeTimeout is how long [Converge] waits. With 0 it waits one minute, and a cluster that does not converge
+	// or stops serving its clients ends the run. With any other value the run continues, so that the data is read back.
 	ConvergeTimeout time.Duration
 	// UnevenStream names a stream, as ACCOUNT/STREAM, whose limits let its replicas keep different messages. Its
 	// replicas count as identical if they end at the same sequence.
 	UnevenStream string
 
-	// DiskFaults says that disks fail on purpose although no step injects a disk fault. The claim about the server's
-	// internal assertions then allows for that.
+	// DiskFaults says that disks fail on purpose although no step injects a disk fault. The engine adds a claim to
+	// every scenario that nats-server logs no failed assertion, and that claim then allows for disk errors.
 	DiskFaults bool
-	// OutsideFaults says that the caller injects faults without the engine's knowledge, as 'chaos explore' does. The
-	// caller must add those faults to the history, and make the claim [NoUnplannedExit] itself.
+	// OutsideFaults says that the program that runs the scenario injects faults without the engine's knowledge. That
+	// program must add those faults to the history, and make the claim [NoUnplannedExit] itself.
 	OutsideFaults bool
 	// KillAtEnd ends the run with SIGKILL. Otherwise the nodes get SIGTERM, and the run fails unless they stop.
 	KillAtEnd bool
@@ -176,7 +176,8 @@ func (s Scenario) Layout() cluster.Topology {
 	return s.Topology.OrDefault()
 }
 
-// Variant returns the label that distinguishes a negative control's bundle: "nats-server", or "" for other scenarios.
+// Variant returns "nats-server" for a negative control, and otherwise "". Bundles record it, so that a negative
+// control is not taken as evidence about the build under test.
 func (s Scenario) Variant() string {
 	if s.Mode.NegativeControl {
 		return string(cluster.NATSServer)
