@@ -15,6 +15,7 @@ import (
 	"github.com/unibus/unibus/sut/cluster/observe"
 )
 
+// controlDocument describes the control API, with a table row for each endpoint.
 const controlDocument = "../../docs/control-api.md"
 
 // firstCells returns the code in the first cell of each table row of a manual page, if it matches pattern.

@@ -19,7 +19,6 @@ import (
 	"github.com/unibus/unibus/sut/membershipd/control"
 )
 
-// controlDocument describes the control API, with a table row for each endpoint.
 var endpointRow = regexp.MustCompile("(?m)^[|] `([a-z]+[.][a-z]+)` [|]")
 
 // afterBuild waits for the cluster, which the build of the nats command may have starved.
