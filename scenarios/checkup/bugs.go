@@ -17,17 +17,6 @@ var releaseChecks = []check{
 	},
 }
 
-// KnownBugs returns links to the bugs of a release, such as "v2.10.22", that a later one has fixed.
-func KnownBugs(version string) []string {
-	var links []string
-	for _, b := range bugsOf(release.Parse(version)) {
-		if !slices.Contains(links, b.Link) {
-			links = append(links, b.Link)
-		}
-	}
-	return links
-}
-
 // bugsOf leaves out bugs without a fix: no upgrade would help.
 func bugsOf(v release.Version) []knownbugs.Bug {
 	return slices.DeleteFunc(slices.Clone(knownbugs.All()), func(b knownbugs.Bug) bool {

@@ -136,8 +136,9 @@ func (s *twoSites) start(t *testing.T, name string, sites Sites) *siteServer {
 		t.Fatal(err)
 	}
 	address := net.JoinHostPort(o.Host, strconv.Itoa(o.Port))
-	if err := firewall.Install(n.srv, address, set.Of(certs.Clients).TLSConfig(), 0,
-		func(err error) { t.Error(err) }); err != nil {
+	wall := firewall.Options{Address: address, TLS: set.Of(certs.Clients).TLSConfig(),
+		Fail: func(err error) { t.Error(err) }}
+	if err := wall.Install(n.srv); err != nil {
 		t.Fatal(err)
 	}
 	auth.Use(n.srv)

@@ -39,12 +39,7 @@ type FolderReport struct {
 	Differences []FolderDifference `json:"differences,omitempty"`
 }
 
-// ReadFolders reads all streams of the folders, and compares the copies of each.
-func ReadFolders(ctx context.Context, dirs []string) (*FolderReport, error) {
-	return Keys{}.ReadFolders(ctx, dirs)
-}
-
-// ReadFolders is [ReadFolders] for stores that may be encrypted.
+// ReadFolders reads all streams of the folders, and compares the copies of each. The stores may be encrypted.
 func (k Keys) ReadFolders(ctx context.Context, dirs []string) (*FolderReport, error) {
 	r := &FolderReport{At: time.Now().UTC(), Copies: []FolderCopy{}}
 	byTarget := map[string]map[string]Copy{}

@@ -242,7 +242,7 @@ func TestCrashWhileConverting(t *testing.T) {
 			b, err := os.ReadFile(inStream(done, strings.TrimSuffix(name, ".new")))
 			must(t, errors.Join(err, os.WriteFile(inStream(root, name), b, 0o600)))
 		}
-		must(t, store.FinishRepairs(root))
+		must(t, store.Keys{}.FinishRepairs(root))
 		wantWhole(t, aes, root, want)
 		must(t, aes.Convert(t.Context(), root, quietly))
 		wantServed(t, aes, root, want)
@@ -258,7 +258,7 @@ func TestCrashWhilePurgingIsNoDamage(t *testing.T) {
 	must(t, os.Mkdir(inStream(root, "__new_msgs__"), 0o700))
 	must(t, os.Rename(inStream(root, "msgs"+key), inStream(root, "__new_msgs__"+key)))
 	wantWhole(t, aes, root, want)
-	must(t, store.FinishRepairs(root))
+	must(t, store.Keys{}.FinishRepairs(root))
 	must(t, s.Extend(t.Context(), secretMsgs+2, t.TempDir()))
 	if got := serve(t, root, aes).state(damageStream); got.Last != secretMsgs+2 || got.Msgs != secretMsgs {
 		t.Errorf("after a repair the server has %+v", got)

@@ -25,7 +25,7 @@ const originalSuffix = ".own"
 
 // LiftLimits keeps nats-server from removing live messages when it opens a stopped stream. If the stream is at risk,
 // LiftLimits removes max_msgs, max_bytes and, if necessary, max_age from its metadata, and returns true.
-// [Stream.RestoreLimits] undoes the change; after a crash, [FinishRepairs] does.
+// [Stream.RestoreLimits] undoes the change; after a crash, [Keys.FinishRepairs] does.
 func (s Stream) LiftLimits() (bool, error) {
 	if s.Err != nil {
 		return false, nil //nolint:nilerr // the server will not use unreadable metadata either

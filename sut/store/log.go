@@ -261,11 +261,8 @@ func writeSynced(path string, content []byte) error {
 }
 
 // FinishRepairs completes the replacement of Raft logs, encrypted files and metadata after a crash. It discards a
-// replacement that was not committed.
-func FinishRepairs(root string) error { return Keys{}.FinishRepairs(root) }
-
-// FinishRepairs is [FinishRepairs] for a store that may be encrypted. It needs the keys only where nats-server itself
-// has crashed while it changed the cipher.
+// replacement that was not committed. It needs the keys only where nats-server itself has crashed while it changed the
+// cipher.
 func (k Keys) FinishRepairs(root string) error {
 	dirs, err := filepath.Glob(filepath.Join(root, jetstreamDir, "*", raftDir))
 	for _, d := range dirs {

@@ -125,8 +125,8 @@ func adopt(t *testing.T, g store.Stream, from string) {
 	must(t, g.Adopt(ctx, snap, other.Excerpt, aside))
 	staged := filepath.Join(filepath.Dir(g.Dir), ".new."+g.Name)
 	must(t, os.Rename(g.Dir, staged))
-	must(t, store.FinishRepairs(from)) // another store
-	must(t, store.FinishRepairs(filepath.Dir(filepath.Dir(filepath.Dir(filepath.Dir(g.Dir))))))
+	must(t, store.Keys{}.FinishRepairs(from)) // another store
+	must(t, store.Keys{}.FinishRepairs(filepath.Dir(filepath.Dir(filepath.Dir(filepath.Dir(g.Dir))))))
 	if now, err := os.ReadFile(filepath.Join(g.Dir, "tav.idx")); err != nil || !slices.Equal(now, vote) {
 		t.Errorf("%s forgot how it voted: %v", g.Name, err)
 	}

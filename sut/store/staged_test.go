@@ -183,7 +183,7 @@ func TestStagedEditIsServed(t *testing.T) {
 		serverCrashes[2].files(metadataIn(t, dir), metadataIn(t, filepath.Join(next, place))).write(t, dir)
 	}
 	wantWhole(t, aes, root, want)
-	must(t, store.FinishRepairs(root))
+	must(t, store.Keys{}.FinishRepairs(root))
 	if got := openWith(t, aes, root).Config.MaxBytes; got != 2*smallBlocks {
 		t.Errorf("max_bytes is %d", got)
 	}

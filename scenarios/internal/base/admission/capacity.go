@@ -13,8 +13,8 @@ import (
 )
 
 // This file adapts the number of test clusters that run at once on a machine. Queue, which all chaos processes
-// share through a folder, admits a new cluster only while the CPU pressure is low. The pressure is Linux's
-// /proc/pressure/cpu: the percentage of time in which some task was waiting for a CPU.
+// share through a folder, admits a new cluster only while the CPU pressure is low. The pressure is what
+// [Queue.Pressure] returns.
 
 // The CPU pressure at admission can be misleading, because a cluster gets its load only some time after it has
 // started. Running clusters therefore keep measuring the pressure. A cluster that finds itself starved of CPU

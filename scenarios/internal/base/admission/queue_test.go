@@ -94,7 +94,7 @@ func TestOneAfterTheOther(t *testing.T) {
 func TestWithoutPressure(t *testing.T) {
 	var p atomic.Int64
 	q := testQueue(t, &p)
-	q.Spacing, q.Pressure = time.Hour, func() (float64, error) { return 0, ErrNoPressure }
+	q.Spacing, q.Pressure = time.Hour, func() (float64, error) { return 0, errors.ErrUnsupported }
 	defer enter(t, q)()
 	defer enter(t, q)()
 }
@@ -155,20 +155,6 @@ func TestForeignFolder(t *testing.T) {
 	}
 	if _, err := q.Enter(t.Context(), nil); err == nil || !strings.Contains(err.Error(), "remove it") {
 		t.Errorf("a link in its place: %v", err)
-	}
-}
-
-func TestParsePressure(t *testing.T) {
-	const kernel = "some avg10=92.85 avg60=65.68 avg300=75.22 total=2143843418\nfull avg10=0.00 avg60=0.00 avg300=0.00 " +
-		"total=0\n"
-	if p, err := parsePressure(kernel); err != nil || p != 92.85 {
-		t.Errorf("%v, %v", p, err)
-	}
-	for _, s := range []string{"", "some", "some avg60=1", "some avg10=x", "some avg10=-1", "some avg10=NaN",
-		"some avg10=101", "full avg10=3"} {
-		if p, err := parsePressure(s); !errors.Is(err, ErrNoPressure) {
-			t.Errorf("%q: %v, %v", s, p, err)
-		}
 	}
 }
 

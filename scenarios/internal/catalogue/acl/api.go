@@ -51,8 +51,5 @@ func ControlAPI() engine.Scenario {
 // Linearizable is the claim about [access.Calls].
 func Linearizable() reports.Claim { return load.APILinearizableClaim() }
 
-// Enforced is the claim about the users whose names begin with a prefix.
-func Enforced(id, prefix string) reports.Claim { return load.PermissionsClaim(id, prefix) }
-
 // ChurnClaims are those about [access.Churn].
 func ChurnClaims() []reports.Claim { return load.ChurnClaims() }

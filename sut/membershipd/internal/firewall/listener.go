@@ -17,11 +17,6 @@ import (
 	"github.com/unibus/unibus/sut/membershipd/internal/workaround"
 )
 
-// Install is [Options.Install] for the client port alone, with the default limits.
-func Install(srv *server.Server, address string, config *tls.Config, perSource int, fail func(error)) error {
-	return Options{Address: address, TLS: config, PerSource: perSource, Fail: fail}.Install(srv)
-}
-
 // Install makes a server accept its clients through the firewall. The server must not have been
 // started. Its own options must ask for neither TLS nor websockets: the firewall does both.
 //

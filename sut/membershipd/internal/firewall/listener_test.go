@@ -117,7 +117,8 @@ func TestLameDuck(t *testing.T) {
 // TestShutdownBeforeStart: the server waits for the accept loops of the listeners that it finds.
 func TestShutdownBeforeStart(t *testing.T) {
 	srv, address := prepare(t, true)
-	if err := firewall.Install(srv, address, nil, 0, func(err error) { t.Error(err) }); err != nil {
+	wall := firewall.Options{Address: address, Fail: func(err error) { t.Error(err) }}
+	if err := wall.Install(srv); err != nil {
 		t.Fatal(err)
 	}
 	done := make(chan struct{})
@@ -140,7 +141,8 @@ func TestAddressInUse(t *testing.T) {
 	}
 	defer taken.Close() //nolint:errcheck // the test has ended
 	failed := make(chan error, 1)
-	if err := firewall.Install(srv, address, nil, 0, func(err error) { failed <- err }); err != nil {
+	wall := firewall.Options{Address: address, Fail: func(err error) { failed <- err }}
+	if err := wall.Install(srv); err != nil {
 		t.Fatal(err)
 	}
 	go srv.Start()
@@ -157,7 +159,8 @@ func TestAddressInUse(t *testing.T) {
 // TestOneSourceCannotTakeAllConnections opens connections that never log in.
 func TestOneSourceCannotTakeAllConnections(t *testing.T) {
 	srv, address := prepare(t, true)
-	if err := firewall.Install(srv, address, nil, 3, func(err error) { t.Error(err) }); err != nil {
+	wall := firewall.Options{Address: address, PerSource: 3, Fail: func(err error) { t.Error(err) }}
+	if err := wall.Install(srv); err != nil {
 		t.Fatal(err)
 	}
 	srv.Start()

@@ -152,7 +152,7 @@ func TestAStartKeepsTheMessages(t *testing.T) {
 				n.must(nil, opening.RewriteChanged(filepath.Join(next.dir, server.JetStreamStoreDir), time.Time{}))
 				for range 2 { // the first start ends in a crash
 					var err error
-					n.must(nil, store.FinishRepairs(next.dir))
+					n.must(nil, store.Keys{}.FinishRepairs(next.dir))
 					next.streams, err = opening.Prepare(next.keys, next.dir, nil)
 					n.must(nil, err)
 				}

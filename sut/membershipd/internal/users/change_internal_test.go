@@ -61,7 +61,8 @@ func newBus(t *testing.T) *bus {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if err := firewall.Install(b.srv, port.Addr, nil, 0, func(err error) { t.Error(err) }); err != nil {
+	wall := firewall.Options{Address: port.Addr, Fail: func(err error) { t.Error(err) }}
+	if err := wall.Install(b.srv); err != nil {
 		t.Fatal(err)
 	}
 	auth.Use(b.srv)
