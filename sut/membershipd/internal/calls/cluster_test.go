@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"log/slog"
 	"slices"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -257,11 +258,17 @@ func (c *cluster) next(stream string) (msg *nats.Msg, seq uint64) {
 	return msg, seq
 }
 
+// everyNodeKnows waits until a subscription to subject has reached all nodes.
 func (c *cluster) everyNodeKnows(subject string) {
 	for _, srv := range c.servers {
 		bus, err := srv.LookupAccount("BUS")
 		c.check(err)
-		c.until("a subscription arrives", func() bool { return bus.SubscriptionInterest(subject) })
+		c.until("a subscription arrives", func() bool {
+			if strings.HasPrefix(subject, "$JS.API.") { // the account's import of the API matches all of these
+				return bus.Interest(subject) > bus.Interest("$JS.API.nobody")
+			}
+			return bus.SubscriptionInterest(subject)
+		})
 	}
 }
 
