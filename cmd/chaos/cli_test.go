@@ -278,7 +278,7 @@ func TestMakeHoldsBundlesAgainstTheIndex(t *testing.T) {
 		said, _ := makes(t, target, "OUT="+out, "CHAOS="+binary(t), "GO=true").CombinedOutput()
 		return string(said)
 	}
-	const missing = "is missing"
+	missing := filepath.Join(out, "gone") + " is missing"
 	for _, target := range []string{"verify", "gate"} {
 		if said := made(target); strings.Contains(said, missing) || !strings.Contains(said, filepath.Join(out, "good")) {
 			t.Errorf("make %s, with all bundles there: %s", target, said)
@@ -288,7 +288,7 @@ func TestMakeHoldsBundlesAgainstTheIndex(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, target := range []string{"verify", "gate"} {
-		if said := made(target); !strings.Contains(said, filepath.Join(out, "gone")+" "+missing) {
+		if said := made(target); !strings.Contains(said, missing) {
 			t.Errorf("make %s, with one that is gone: %s", target, said)
 		}
 	}
