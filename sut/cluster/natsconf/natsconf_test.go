@@ -41,8 +41,14 @@ func completedFile(t *testing.T, path, credentials string) (*server.Options, *cl
 	if err != nil {
 		t.Fatal(err)
 	}
+	return nodeOptions(t, c, "/data"), c
+}
+
+// nodeOptions returns the options of a node that runs with the configuration c.
+func nodeOptions(t *testing.T, c *cluster.ServerConfig, dataDir string) *server.Options {
+	t.Helper()
 	l, err := launch.Render(launch.Node{
-		ID: "n1", DataDir: "/data", ConfDir: "/conf", Password: "routes",
+		ID: "n1", DataDir: dataDir, ConfDir: "/conf", Password: "routes",
 		Spec: cluster.Spec{Build: cluster.Build{Kind: cluster.NATSServer, Version: "v2.15.3"}, AdminKey: adminKey,
 			PlainText: true, Config: c},
 		Addr: launch.Addresses{Client: "127.0.0.1:5001", Cluster: "127.0.0.1:5002", Monitor: "127.0.0.1:5003",
@@ -55,7 +61,7 @@ func completedFile(t *testing.T, path, credentials string) (*server.Options, *cl
 	if err != nil {
 		t.Fatalf("the server refuses the configuration: %v\n%s", err, l.Files[0].Content)
 	}
-	return o, c
+	return o
 }
 
 // Only settings that tie the file to the user's hosts are replaced.
@@ -155,7 +161,17 @@ func TestLogin(t *testing.T) {
 func TestAccountsInJWTs(t *testing.T) {
 	dir := t.TempDir()
 	account, credentials := writeJWTs(t, dir)
-	o, c := completedFile(t, filepath.Join(dir, "nats.conf"), credentials)
+	c, _, err := natsconf.Read(filepath.Join(dir, "nats.conf"), "", credentials)
+	if err != nil {
+		t.Fatal(err)
+	}
+	dataDir := t.TempDir()
+	o := nodeOptions(t, c, dataDir)
+	if _, err := os.Stat(filepath.Join(dataDir, "jwt")); err != nil { // the resolver has created its folder
+		t.Errorf("accounts are resolved by %T, and not in the node's folder: %v", o.AccountResolver, err)
+	}
+	c.Resolver = nil // as natstest and 'chaos upgrade' do
+	o = nodeOptions(t, c, dataDir)
 	if c.Account != account || c.Credentials != credentials || len(o.TrustedOperators) != 1 {
 		t.Errorf("account %s of %s, %d operators", c.Account, c.Credentials, len(o.TrustedOperators))
 	}
