@@ -327,7 +327,7 @@ func TestAWarningLeadsOnlyTheHarmThatItSuggests(t *testing.T) {
 		signs := []bool{strings.HasPrefix(failure.Observed, w.Reason), strings.Contains(p.Why, w.Reason),
 			failure.Fix == w.Fix && failure.Fault == warning.Fault, slices.Contains(warning.Consequences, failure.Claim)}
 		if slices.Contains(signs, !c.leads) {
-			t.Errorf("%s: want that the warning leads: %t, got:\n%s\n%s", name, c.leads, failure, warning)
+			t.Errorf("%s: want that the warning leads: %t, got:\n%+v\n%+v", name, c.leads, failure, warning)
 		}
 	}
 }
@@ -348,7 +348,7 @@ func TestCausesAreLinkedBeyondTheWitnesses(t *testing.T) {
 	p := traced(&r.History, judged(check.Application{Aspect: check.AppEffects, Of: "ls", Expect: "once"}),
 		judged(check.Application{Aspect: check.AppPublishes}))
 	if d := p.Failures(); len(d) != 2 || d[1].Follows != "app-publishes" || len(d[0].Evidence) != check.MaxWitnesses {
-		t.Errorf("got %s\n%s", d, p.Why)
+		t.Errorf("got %+v\n%s", d, p.Why)
 	}
 }
 
