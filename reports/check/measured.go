@@ -100,9 +100,9 @@ func (b Bound) missedBy(e *history.Event) string {
 // about returns the fields for what [Bound.missedBy] says.
 func (b Bound) about(e *history.Event) About {
 	if b.isOutcome() {
-		return About{Event: e, Quote: e.Detail}
+		return About{Event: e, Object: e.Name, Quote: e.Detail}
 	}
-	return About{Event: e, Facts: []string{b.Figure}}
+	return About{Event: e, Object: e.Name, Facts: []string{b.Figure}}
 }
 
 func (b Bound) holds(v float64) bool {

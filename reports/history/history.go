@@ -228,11 +228,6 @@ type Replica struct {
 	Err      string `json:"err,omitempty"` // the copy could not be read; nothing else is meaningful
 
 	Members int `json:"members,omitempty"` // of the node's cluster, where they can change; else 0
-
-	// Unmet is the ID of the condition that Why describes, such as "replica-missing", and Stream is the stream that it
-	// concerns, if any. Earlier releases recorded neither.
-	Unmet  string `json:"unmet,omitempty"`
-	Stream string `json:"stream,omitempty"`
 	// EmptyBlocks of the Damaged are empty files. A server also leaves one when it compacts a block without messages.
 	EmptyBlocks int `json:"empty_blocks,omitempty"`
 	// BadRecords of the Damaged have a wrong checksum, or cannot be read. The rest is about whole blocks and index.db.
@@ -290,10 +285,12 @@ type Convergence struct {
 	Why       string   `json:"why,omitempty"`       // what was still missing when the wait ended
 	Members   int      `json:"members,omitempty"`   // nodes at that time, where they can change; else 0
 
-	// Unmet is the ID of the condition that Why describes, such as "replica-missing", and Stream is the stream that it
-	// concerns, if any. Earlier releases recorded neither.
+	// Unmet is the ID of the condition that Why describes, such as "replica-missing", and Stream is the stream or
+	// control bucket that it concerns, if any. Exit has the exit code and the last log line of a node that had ended by
+	// itself. Earlier releases recorded none of the three.
 	Unmet  string `json:"unmet,omitempty"`
 	Stream string `json:"stream,omitempty"`
+	Exit   string `json:"exit,omitempty"`
 }
 
 // History is a whole run in memory. Slices are in the order of the record, which is the order of

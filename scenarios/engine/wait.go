@@ -275,6 +275,7 @@ func (r *Run) recordConvergence(when string, began time.Time, p observe.Progress
 	c := history.Convergence{
 		OK: p.OK, Seconds: time.Since(began).Seconds(), Ready: p.Ready, Buckets: p.Buckets, Replicas: p.Replicas,
 		Current: p.Current, Identical: p.Identical, Why: p.Why, Unmet: string(p.Condition), Stream: p.Stream,
+		Exit: p.Exit,
 	}
 	if len(r.Scenario.Topology.Clusters) > 0 {
 		c.Members = len(r.Cluster.Nodes())

@@ -61,7 +61,7 @@ func symptoms(res check.Result, logs nodeLogs) []symptom {
 	case about.Event != nil && about.Event.Name == leak.TeardownStepName:
 		s.detail = about.Event.Detail
 		s.cause = withoutRunDetails(s.detail)
-		s.identity = Identity{Object: goFunctions(s.cause)}
+		s.identity = Identity{Quote: s.cause} // a step's error, which names everything that has leaked
 		s.promise = "A server gives back what it held for clients and streams that are gone."
 	case res.Code == check.CodeOutOfBounds: // a client was not served
 		s.detail = noWrites.ReplaceAllString(first.Text,
@@ -113,11 +113,7 @@ func (s symptom) with(lines []logLine) symptom {
 var (
 	noWrites      = regexp.MustCompile(`wait for \d+ more writes to (\S+) failed: no \d+ successful .* within (\w+)`)
 	inParentheses = regexp.MustCompile(` \([^()]*\)$`)
-	goFunction    = regexp.MustCompile(`\w[\w/]*\.[\w(*).]*\w`)
 )
-
-// goFunctions returns the names of Go functions in text, such as "server.(*msgBlock).flushLoop".
-func goFunctions(text string) string { return strings.Join(goFunction.FindAllString(text, -1), " ") }
 
 // stalled says what a cluster lacked when the harness gave up on it.
 func (s symptom) stalled(about check.About, logs nodeLogs) symptom {
@@ -125,7 +121,8 @@ func (s symptom) stalled(about check.About, logs nodeLogs) symptom {
 	why, complaint := cmp.Or(wait.Why, "-"), about.Quote
 	last := logs.lastErrors(about.Event.At, wait.Ready)
 	s.cause = withoutRunDetails(inParentheses.ReplaceAllString(why, ""))
-	s.identity = Identity{Facts: wait.Unmet, Object: withoutRunDetails(wait.Stream)}
+	s.identity = Identity{Facts: wait.Unmet, Object: withoutRunDetails(wait.Stream),
+		Quote: withoutRunDetails(inParentheses.ReplaceAllString(wait.Exit, ""))}
 	if wait.Unmet == string(observe.NodeNotReady) && complaint == "" && len(last) > 0 { // the log names the object
 		l := last[max(0, slices.IndexFunc(last, func(l logLine) bool { return unhealthy.MatchString(l.text) }))]
 		why += ", and " + l.node + " says: " + l.text

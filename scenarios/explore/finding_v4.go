@@ -34,17 +34,15 @@ func identityFromSentences(f Finding) *Identity {
 		id.Facts = v4Facts(v4RaftFacts, cause)
 	case f.Claim == engine.ExitsClaim:
 		return v4ExitIdentity(cause)
-	case f.Claim == HarnessClaim, f.Claim == checkupClaimID && f.Code == "no-report":
+	case f.Claim == HarnessClaim, f.Claim == "no-leak", f.Claim == checkupClaimID && f.Code == "no-report":
 		id.Quote = cause
 	case f.Claim == checkupClaimID && f.Code == "alarm":
 		id.Facts = cause
 	case f.Code == check.CodeAssertion:
 		id.Quote = strings.Replace(cause, " on NODE: ", ": ", 1)
-	case f.Claim == "no-leak":
-		id.Object = goFunctions(cause)
 	case f.Code == check.CodeOutOfBounds:
 		var failed bool
-		if _, id.Quote, failed = strings.Cut(cause, " failed: "); !failed {
+		if id.Object, id.Quote, failed = strings.Cut(cause, " failed: "); !failed {
 			return nil
 		}
 	case f.Code == check.CodeNotConverged, f.Code == check.CodeReplicasDiffer:
@@ -55,8 +53,9 @@ func identityFromSentences(f Finding) *Identity {
 			id.Facts = "lacks-last-empty"
 		}
 		if m := v4Stream.FindStringSubmatch(cause); m != nil {
-			id.Object = m[1]
+			id.Object = m[1] + m[2]
 		}
+		_, id.Quote, _ = strings.Cut(cause, " has exited with code ")
 	case f.Code == check.CodeReplicaDamaged:
 		m := v4Damage.FindStringSubmatch(cause)
 		if m == nil {
@@ -66,6 +65,8 @@ func identityFromSentences(f Finding) *Identity {
 	case f.Claim == checkupClaimID, f.Code == check.CodeWrongAnswer, f.Code == check.CodeRefused,
 		f.Code == check.CodeReplicaMissing:
 		return nil
+	case f.Code == check.CodeSequenceGap && v4AlsoOverLimit.MatchString(cause):
+		id.Facts = check.CodeOverLimit
 	case strings.Contains(cause, ". "): // each further sentence stands for a further code, and does not name it
 		return nil
 	}
@@ -73,8 +74,10 @@ func identityFromSentences(f Finding) *Identity {
 }
 
 var (
+	v4AlsoOverLimit = regexp.MustCompile(`^[^.]+\. N messages of \S+ (are more than|exceed) its limit$`)
+
 	v4ModelQuote = regexp.MustCompile(`after the faults: (.*)$|without a cause: (.*) \(N\)$`)
-	v4Stream     = regexp.MustCompile(`^([^\s:]+/[^:]+): `)
+	v4Stream     = regexp.MustCompile(`^([^\s:]+/[^:]+): |^NODE sees bucket (\S+)`)
 	v4Damage     = regexp.MustCompile(`^NODE's replica of (.+?) (?:is|was) damaged in (.*)$`)
 	v4Exit       = regexp.MustCompile(`^A server (?:panicked|hung at its stop.*|was ended by (signal \d+).*|` +
 		`exited (?:by itself )?with (code \d+))(?:: (".*"))?(?: in (.*))?$`)
@@ -105,7 +108,7 @@ func v4Facts(phrases v4Phrases, text string) string {
 
 var v4RaftFacts = v4Phrases{
 	"meta-group": `^in the meta group`, "stream-group": `^in the group of a stream`,
-	"consumer-group": `^in the group of a consumer`,
+	"consumer-group": `^in the group of a consumer`, "on-disk": `, NODE ends with`,
 }
 
 var v4StallFacts = v4Phrases{

@@ -14,6 +14,7 @@ import (
 	"github.com/unibus/unibus/reports/bundle"
 	"github.com/unibus/unibus/reports/check"
 	"github.com/unibus/unibus/reports/history"
+	"github.com/unibus/unibus/scenarios/internal/explore/leak"
 	"github.com/unibus/unibus/scenarios/internal/plan/script"
 )
 
@@ -108,6 +109,30 @@ func TestDifferentFailuresWithOneSentenceStayDifferent(t *testing.T) {
 	}
 }
 
+// If two failures resembled each other, a baseline with the second would make a search set the first aside.
+func TestABaselineDoesNotHideAnotherFailure(t *testing.T) {
+	stall := func(wait history.Convergence) Result { return stalled(t, wait, "") }
+	succeeds := check.Of(check.Measured{Names: []string{""}, Bounds: []check.Bound{check.AtMost(check.FigureFailed, 0)}})
+	failedStep := func(name, detail string) Result {
+		return judged(t, reports.Evidence{Claims: []reports.Claim{{ID: "works", Spec: succeeds}}}, nil, history.Event{
+			Kind: check.KindMeasured, Name: name, Detail: detail, Data: map[string]any{check.FigureFailed: true}})
+	}
+	const goroutines = "Without clients and their streams, n1 has 1 more goroutines in server.(*raft).run"
+	for _, pair := range [][2]Result{
+		{stall(history.Convergence{Unmet: "node-not-ready", Exit: "1: unknown format"}),
+			stall(history.Convergence{Unmet: "node-not-ready"})},
+		{stall(history.Convergence{Unmet: "node-not-ready", Exit: "1: unknown format"}),
+			stall(history.Convergence{Unmet: "node-not-ready", Exit: "1: no space left"})},
+		{failedStep("purges: read back", "timeout"), failedStep("work-queue: read back", "timeout")},
+		{failedStep(leak.TeardownStepName, goroutines+", 900 MiB more memory."),
+			failedStep(leak.TeardownStepName, goroutines+".")},
+	} {
+		if f := (Setup{}).Finding(pair[0], pair[0].Failed[0]); pair[1].findSimilar(f) != nil {
+			t.Errorf("another failure resembles %+v", *f.Identity)
+		}
+	}
+}
+
 // The shrinker removes faults, which lowers the number of cases. That must not change the identity.
 func TestIdentityOfAnApplicationIgnoresTheNumberOfCases(t *testing.T) {
 	claim := reports.Claim{ID: "app-duplicates", Text: "The application stores no message twice."}
@@ -131,7 +156,7 @@ func TestStoredSentencesBecomeIdentities(t *testing.T) {
 		"scripts/mirror-shifted":        {Facts: "other-message"},
 		"scripts/never-expires":         {Facts: "acked ttl-never"},
 		"ack-zero":                      nil, // it has no cause
-		"purged-return":                 nil, // its second sentence does not name its code
+		"purged-return":                 {Facts: check.CodeOverLimit},
 	} {
 		f := must(ReadFinding("../regress/testdata/" + file + ".json"))(t)
 		if !reflect.DeepEqual(f.Identity, want) {
@@ -160,9 +185,16 @@ func TestStoredCausesMatchTodaysFailures(t *testing.T) {
 		{"converged", check.Converged{Buckets: -1},
 			history.ConvergedEvent("at the end", history.Convergence{Unmet: "replica-missing", Stream: "BUS/A"}),
 			"BUS/A: a replica is missing"},
+		{"converged", check.Converged{Buckets: -1},
+			history.ConvergedEvent("at the end", history.Convergence{Unmet: "node-not-ready", Exit: "1: no disk"}),
+			"N of N nodes are ready; NODE has exited with code N: no disk"},
+		{"converged", check.Converged{Buckets: -1},
+			history.ConvergedEvent("at the end", history.Convergence{Unmet: "bucket-not-ready", Stream: "USERS"}),
+			`NODE sees bucket USERS at RN with leader ""`},
 		{"jetstream-recovers", succeeds, measured("jetstream: read back", "context deadline exceeded"),
 			"jetstream: read back failed: context deadline exceeded"},
-		{"no-leak", succeeds, measured("release goroutines and memory", "n1 has 3 too many in server.(*raft).run."),
+		{"no-leak", succeeds, measured("release goroutines and memory",
+			"Without clients and their streams, n1 has 3 more goroutines in server.(*raft).run."),
 			"Without clients and their streams, NODE has N more goroutines in server.(*raft).run"},
 		{"no-unplanned-exit", check.Exits{},
 			exit(history.Exit{Code: 2, Panicked: true, Said: "panic: index 7", Frames: "server.f (a.go:1)\nserver.g"}),

@@ -80,7 +80,10 @@ func (r *Result) checkRaft(m *raft.Monitor) {
 	r.Claims = append(r.Claims, raftClaimID)
 	r.notExamined = append(r.notExamined, m.NotExamined()...)
 	for _, v := range m.Violations() {
-		r.fail(raftClaimID, v.Code, symptom{detail: v.Text, cause: withoutRunDetails(v.Rule),
-			identity: Identity{Facts: v.Group}})
+		identity := Identity{Facts: v.Group}
+		if v.OnDisk {
+			identity.Facts = joinFacts(v.Group, "on-disk")
+		}
+		r.fail(raftClaimID, v.Code, symptom{detail: v.Text, cause: withoutRunDetails(v.Rule), identity: identity})
 	}
 }

@@ -31,6 +31,8 @@ type Progress struct {
 	Current   bool
 	Identical bool
 	Unmet     // the first condition that was not met
+	// Exit has the exit code and the last log line of a node that has ended by itself, as "CODE: LINE".
+	Exit string
 	// Bootstrapped is when every node first saw all control-plane buckets with their replicas. It is
 	// zero with plain nats-server.
 	Bootstrapped time.Time
@@ -78,23 +80,24 @@ func WaitConverged(ctx context.Context, c cluster.Cluster, want Want) (last Prog
 		return p.OK
 	})
 	if !last.OK {
-		last.Why += exited(context.WithoutCancel(ctx), c)
+		last.noteExit(context.WithoutCancel(ctx), c)
 	}
 	return last
 }
 
-// exited names the first node that has ended with an error of its own, such as a refused
-// configuration. It returns "" if there is none.
-func exited(ctx context.Context, c cluster.Cluster) string {
+// noteExit adds the first node that has ended with an error of its own, such as a refused configuration, if there is
+// one.
+func (p *Progress) noteExit(ctx context.Context, c cluster.Cluster) {
 	const bySignal = 128 // and above
 	ctx, cancel := context.WithTimeout(ctx, exitedTimeout)
 	defer cancel()
 	for _, n := range c.Nodes() {
 		if s, err := n.State(ctx); err == nil && !s.Running && s.ExitCode > 0 && s.ExitCode < bySignal {
-			return fmt.Sprintf("; %s has exited with code %d: %s", n.ID(), s.ExitCode, lastLogLine(ctx, n))
+			p.Exit = fmt.Sprintf("%d: %s", s.ExitCode, lastLogLine(ctx, n))
+			p.Why += fmt.Sprintf("; %s has exited with code %s", n.ID(), p.Exit)
+			return
 		}
 	}
-	return ""
 }
 
 func lastLogLine(ctx context.Context, n cluster.Node) string {
@@ -197,6 +200,7 @@ func (p *Progress) buckets(statuses map[cluster.NodeID]*status, want Want) Unmet
 			}
 			if b.Leader == "" || b.Replicas < want.Replicas {
 				why = unmet(BucketNotReady, "%s sees bucket %s at R%d with leader %q", id, b.Name, b.Replicas, b.Leader)
+				why.Stream = b.Name
 			}
 		}
 		if p.Buckets < 0 || n < p.Buckets {

@@ -37,7 +37,7 @@ const (
 // Unmet says what keeps a cluster from converging. The zero value means that nothing does.
 type Unmet struct {
 	Condition Condition
-	Stream    string // as ACCOUNT/STREAM; "" unless the condition concerns a stream
+	Stream    string // as ACCOUNT/STREAM, or the name of a control bucket; "" unless the condition concerns one
 	Why       string // the same for people, with nodes and figures
 }
 

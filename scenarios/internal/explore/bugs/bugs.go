@@ -31,8 +31,9 @@ func (b Bug) Facts() program.ServerBug { return program.KnownBug(b.ID) }
 type Signature struct {
 	Name  string   `yaml:"name"`  // must match the whole name
 	Facts []string `yaml:"facts"` // each must match a whole fact
-	// Text must match only what does not depend on the wording of a checker's sentence: names, the options and events
-	// in square brackets, and what the sentence quotes from a server or a client.
+	// Text should match what does not depend on the wording of a checker's sentence: names, figures, the options and
+	// events in square brackets, and what the sentence quotes from a server or a client. Match wording only to narrow a
+	// signature where no fact can.
 	Text     []string `yaml:"text"`
 	Errors   []string `yaml:"errors"`
 	Steps    []string `yaml:"steps"`

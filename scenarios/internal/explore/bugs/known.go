@@ -63,7 +63,9 @@ func fixedWorkloadBugs() []Bug {
 		ID: "purged-return",
 		Signatures: []Signature{
 			{Name: `purges-exact-over-limit`, Steps: indexCrash},
-			{Name: `purges-exact-sequence-gap`, Facts: []string{`over-limit`}, Steps: indexCrash},
+			// The first witness must be a message that has returned. Otherwise the gap is among the messages to keep.
+			{Name: `purges-exact-sequence-gap`, Facts: []string{`over-limit`}, Text: []string{`only those from \d+ on`},
+				Steps: indexCrash},
 		},
 	}, {
 		ID: "ack-disk-full",
@@ -85,7 +87,7 @@ func fixedWorkloadBugs() []Bug {
 	}, {
 		ID: "member-refused",
 		Signatures: []Signature{
-			{Name: stallFailures, Facts: []string{`meta-member-missing`},
+			{Name: stallFailures, Facts: []string{`meta-member-missing`}, Text: []string{`\b2 members`},
 				Steps: []string{`crash|kill|power-failure`}, Features: []string{`^first-start$`, `^3 nodes$`}},
 		},
 	}, {

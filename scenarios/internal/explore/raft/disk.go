@@ -100,6 +100,7 @@ func (m *Monitor) InspectDisk(node int, d Disk) {
 			files[name] = append(files[name], file)
 		}
 	}
+	earlier := len(m.violations)
 	for _, g := range m.sortedGroups() {
 		groupFiles := files[g.name]
 		peers := find(groupFiles, "peers.idx")
@@ -113,6 +114,9 @@ func (m *Monitor) InspectDisk(node int, d Disk) {
 		if logOnDisk && !encrypted {
 			g.inspectLog(node, d, groupFiles)
 		}
+	}
+	for i := earlier; i < len(m.violations); i++ {
+		m.violations[i].OnDisk = true
 	}
 }
 

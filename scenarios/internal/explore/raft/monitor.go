@@ -48,6 +48,9 @@ type Violation struct {
 	Rule string // Text with the kind of group in place of the group's name
 	// Group is the kind of group: "meta-group", "stream-group" or "consumer-group". Stored findings have these values.
 	Group string
+	// OnDisk says that a node's files show the violation. The same codes are also found in the traffic between nodes,
+	// where they have other causes.
+	OnDisk bool
 }
 
 // A Monitor tracks all Raft groups of a topology. It must see all traffic from the nodes' first start.

@@ -182,6 +182,9 @@ func TestRules(t *testing.T) {
 			got := ""
 			if v := tr.Violations(); len(v) > 0 {
 				got = v[0].Code
+				if want := strings.HasPrefix(c.name, "files "); v[0].OnDisk != want {
+					t.Errorf("OnDisk is %t, want %t", v[0].OnDisk, want)
+				}
 			} else if len(tr.NotExamined()) > 0 {
 				got = excused
 			}
