@@ -360,7 +360,7 @@ func TestNextRunSaysWhatItRemoved(t *testing.T) {
 	if left := e.things(t, dead.pid()); left.count() > 0 {
 		t.Errorf("after the start of the next run: %+v", left)
 	}
-	removed := regexp.MustCompile(`removed what a dead run had left: \d+ containers, (1 network|\d+ networks), \d+ volumes`)
+	removed := regexp.MustCompile(`removed what a dead run had left: \d+ containers, \d+ networks?, \d+ volumes`)
 	if !removed.MatchString(strings.Join(strings.Fields(next.out.String()), " ")) {
 		t.Errorf("the next run says %q", next.out.String())
 	}

@@ -78,12 +78,13 @@ var onlyImporters = []struct {
 			"scenarios/internal/catalogue/cost", "scenarios/internal/catalogue/uploads", "scenarios/internal/base/inventory",
 			"scenarios/internal/clients"},
 		"recording clients are the only clients: an unrecorded operation is missing evidence; sut/client is what they, " +
-			"and users, are made of; scenarios/natstest gives them to programs under test; scenarios/checkup only asks, and only " +
-			"clusters that no scenario started, or a copy of one; a script has messages, but no connection; the evidence " +
-			"of cost is what the nodes count"},
+			"and users, are made of; scenarios/natstest gives them to programs under test; scenarios/checkup only asks, " +
+			"and only clusters that no scenario started, or a copy of one; a script has messages, but no connection; " +
+			"the evidence of cost is what the nodes count"},
 	{"github.com/prometheus/prometheus/", []string{},
 		"its query engine tests the alert rules; nothing that ships evaluates metrics"},
-	{"github.com/google/nftables", []string{"faults/faultd/internal/network"}, "only the agent touches the kernel's tables"},
+	{"github.com/google/nftables", []string{"faults/faultd/internal/network"},
+		"only the agent touches the kernel's tables"},
 	{"github.com/hanwen/go-fuse/", []string{"sut/cluster/powerfs/fusemount"},
 		"the model of a disk is tested without a kernel; one package binds it to FUSE"},
 	{"testing", []string{"scenarios/internal/enginetest", "scenarios/natstest", "sut/membershipd/internal/servertest",
