@@ -95,7 +95,8 @@ func (w *Health) Run(ctx context.Context, e *workload.Env) error {
 }
 
 // followMembers calls joined for every member until ctx ends, with a context that ends when the
-// node leaves. Without a topology the members are those of the start.
+// node leaves. Without a topology the members are those of the start. The same holds with a second site: when the steps
+// turn to that site, its nodes become the members, but they are another cluster that does not know the sampler's user.
 func followMembers(ctx context.Context, c cluster.Cluster, joined func(context.Context, cluster.Node)) {
 	left := map[cluster.NodeID]context.CancelFunc{}
 	for {
@@ -106,7 +107,7 @@ func followMembers(ctx context.Context, c cluster.Cluster, joined func(context.C
 				joined(member, n)
 			}
 		}
-		if len(c.Spec().Topology.Clusters) == 0 {
+		if spec := c.Spec(); len(spec.Topology.Clusters) == 0 || spec.SiteKey != nil {
 			<-ctx.Done()
 		}
 		if !await.Sleep(ctx, membersEvery) {
