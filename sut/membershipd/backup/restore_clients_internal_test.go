@@ -85,6 +85,14 @@ func TestClientsCannotTakeTheNameOfARestoredStream(t *testing.T) {
 	release := run.reserveNames(ctx)
 	sure(0, servertest.Flush(l.c.Conn()))
 	reserved, other := declare("A"), declare("OTHER")
+	// The server must not even look at these requests, because the upload may create the stream before it does.
+	_, update := l.UpdateStream(ctx, jetstream.StreamConfig{Name: "A"})
+	_, consumer := l.CreateConsumer(ctx, "A", jetstream.ConsumerConfig{Durable: "c"})
+	for _, err := range []error{update, consumer} {
+		if !strings.Contains(fmt.Sprint(err), "has fenced it") {
+			t.Errorf("a request for the reserved name got %v", err)
+		}
+	}
 	release()
 	if released := declare("A"); reserved == nil || other != nil || released != nil {
 		t.Errorf("reserved: %v; another name: %v; released: %v", reserved, other, released)

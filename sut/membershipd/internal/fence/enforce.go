@@ -109,6 +109,16 @@ func frozenStage(config *server.StreamConfig) Stage {
 	return Serving
 }
 
+// stageOf is like frozenStage, but a reserved name without a stream counts as Restoring. The upload does not take
+// configMu, so it can create the stream between the check of a request and its handling. An update that was let through
+// because there was no stream would then lift the new stream's fence.
+func (e *enforcer) stageOf(name streamName, config *server.StreamConfig) Stage {
+	if config.Name == "" && time.Now().Before(e.reservedUntil[name]) {
+		return Restoring
+	}
+	return frozenStage(config)
+}
+
 // A check returns why a request for the stream with this configuration is refused, or "".
 type check func(request, *server.StreamConfig) string
 
@@ -162,7 +172,7 @@ func (e *enforcer) checkDelete(r request, current *server.StreamConfig) string {
 }
 
 func (e *enforcer) checkUpdate(r request, current *server.StreamConfig) string {
-	stage := frozenStage(current)
+	stage := e.stageOf(r.name, current)
 	switch {
 	case r.purpose != "", stage == Serving:
 		return ""
@@ -180,7 +190,7 @@ func keepsFence(current *server.StreamConfig, update []byte) bool {
 }
 
 func (e *enforcer) checkConsumerCreate(r request, current *server.StreamConfig) string {
-	stage := frozenStage(current)
+	stage := e.stageOf(r.name, current)
 	if stage == Serving || r.purpose != "" {
 		return ""
 	}
