@@ -50,8 +50,9 @@ const (
 	holdPause   = 10 * time.Second
 	maxHoldPoll = 16 * time.Millisecond
 
-	// A connection remembers a bounced publish for bounceMemory. With maxBounced of them, it keeps only those of the
-	// last minBounceMemory. That is enough for nats.go's defaults: 4000 pending publishes, each retried after 250 ms.
+	// A connection remembers a bounced publish for bounceMemory, and refuses further publishes instead of bouncing them
+	// if it has maxBounced. To make room, it forgets the publishes to subjects without a stream after minBounceMemory.
+	// That is enough for nats.go's defaults: 4000 pending publishes, each retried after 250 ms.
 	maxBounced      = 1 << 15
 	bounceMemory    = time.Minute
 	minBounceMemory = 2 * time.Second
@@ -332,7 +333,10 @@ func (o *publishOrder) sweep() {
 		return
 	}
 	o.sweptAt = now
-	maps.DeleteFunc(o.bounced, func(_ uint64, b bouncedPublish) bool { return now.Sub(b.at) > memory })
+	maps.DeleteFunc(o.bounced, func(_ uint64, b bouncedPublish) bool {
+		age := now.Sub(b.at)
+		return age > bounceMemory || age > memory && b.outage == o.outages[""]
+	})
 	used := map[*outage]bool{}
 	for _, b := range o.bounced {
 		used[b.outage] = true

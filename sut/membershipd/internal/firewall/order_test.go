@@ -200,4 +200,15 @@ func TestAsynchronousPublishesKeepTheirOrder(t *testing.T) {
 		<-time.After(3 * time.Second)
 		e.send(next, "", 0, fmt.Sprint("bounced ", remembered+1))
 	})
+	inElection(t, "a full memory keeps the publishes to a stream", func(e *election) {
+		const remembered = 1 << 15
+		e.elect("a", long)
+		e.send(toA(1), "", holdLimit, "bounced 1")
+		for id := 2; id <= remembered; id++ {
+			e.send(toA(id), "", 0, fmt.Sprint("bounced ", id))
+		}
+		<-time.After(10 * time.Second)
+		e.elect("a", 0)
+		e.send(toA(2)+toA(1), muted(toA(2)), 0, "refused 1")
+	})
 }
