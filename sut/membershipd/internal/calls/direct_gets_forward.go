@@ -228,7 +228,9 @@ func (f *readForwarder) forward(name streamName, get seam.DirectGet, node server
 
 // readMessage encodes a message to another node.
 func readMessage(verb string, id uint64, fields ...string) []byte {
-	size := len(verb) + len(" 18446744073709551615") + len(fields)
+	const maxIDDigits = 20 // of a uint64
+	separators := 1 + len(fields)
+	size := len(verb) + maxIDDigits + separators
 	for _, field := range fields {
 		size += len(field)
 	}
@@ -250,7 +252,9 @@ func (f *readForwarder) receive(message []byte) {
 	}
 	switch verb {
 	case verbGet:
-		go f.answerForwarded(id, rest)
+		if request, ok := parseForwardedGet(rest); ok {
+			go f.answerForwarded(id, request)
+		}
 	case verbAnswered, verbDeclined:
 		f.verdicts.deliver(id, readVerdict{verb: verb})
 	case verbDelegated:
@@ -260,18 +264,29 @@ func (f *readForwarder) receive(message []byte) {
 	}
 }
 
-// answerForwarded answers another node's request if this node leads the stream, and sends that node the verdict.
-// request has the fields after the ID.
-func (f *readForwarder) answerForwarded(id uint64, request string) {
-	next := func() (field string) {
-		field, request, _ = strings.Cut(request, " ")
-		return field
+// A forwardedGet is a direct get that another node has forwarded.
+type forwardedGet struct {
+	sender string // the peer ID of the node that waits for the verdict
+	stream streamName
+	get    seam.DirectGet
+}
+
+// parseForwardedGet decodes the fields of a get message after its ID. It returns false if a field is missing.
+func parseForwardedGet(fields string) (request forwardedGet, ok bool) {
+	for _, field := range []*string{
+		&request.sender, &request.stream.Account, &request.stream.Stream, &request.get.Subject, &request.get.Reply,
+	} {
+		if *field, fields, ok = strings.Cut(fields, " "); !ok {
+			return forwardedGet{}, false
+		}
 	}
-	sender := next()
-	name := streamName{Account: next(), Stream: next()}
-	get := seam.DirectGet{Subject: next(), Reply: next()}
-	get.Body = []byte(request)
-	seam.PublishSystem(f.srv, f.subjectOf(sender), f.answerAsLeader(id, name, get))
+	request.get.Body = []byte(fields)
+	return request, true
+}
+
+// answerForwarded answers another node's request if this node leads the stream, and sends that node the verdict.
+func (f *readForwarder) answerForwarded(id uint64, request forwardedGet) {
+	seam.PublishSystem(f.srv, f.subjectOf(request.sender), f.answerAsLeader(id, request.stream, request.get))
 }
 
 // answerAsLeader answers a forwarded request if it may, and returns the message with the verdict.
