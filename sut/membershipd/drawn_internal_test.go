@@ -80,6 +80,47 @@ func (c *inProcess) image(list func(root string) ([]store.Stream, error)) map[st
 	return copies
 }
 
+// imagesOfAKill returns the files that a kill would leave of streams that are at rest. The logs are copied first, so
+// that no snapshot in them is newer than the stores.
+func (c *inProcess) imagesOfAKill() []map[string]string {
+	return []map[string]string{c.image(store.RaftGroups), c.image(store.Streams)}
+}
+
+// forgetWritesFromNow returns a function that gives the images which a later power failure may leave: the Raft logs of
+// that time, and the stores as they are now. A replica that takes a Raft snapshot in between keeps its later writes,
+// because it syncs its store first. The snapshot would otherwise list messages that no disk has.
+func (c *inProcess) forgetWritesFromNow() (images func() []map[string]string) {
+	before := c.snapshotIndexes()
+	stores := c.image(store.Streams)
+	return func() []map[string]string {
+		logs, laterStores := c.image(store.RaftGroups), c.image(store.Streams)
+		for dir, index := range c.snapshotIndexes() {
+			if index != before[dir] {
+				c.t.Logf("%s has a new snapshot, and loses nothing", dir)
+				stores[dir] = laterStores[dir]
+			}
+		}
+		return []map[string]string{stores, logs}
+	}
+}
+
+// snapshotIndexes returns the index of each user stream's Raft snapshot, or 0, by the directory of its store.
+func (c *inProcess) snapshotIndexes() map[string]uint64 {
+	indexes := map[string]uint64{}
+	for node, conf := range c.confs {
+		all, err := store.Streams(conf.DataDir)
+		if err != nil {
+			c.t.Fatal(err)
+		}
+		for _, s := range all {
+			if m, ok := c.machine(node, s.Config.Name); ok && s.Account == streams.AccountBus {
+				indexes[s.Dir], _, _ = m.Node().LoadLastSnapshot()
+			}
+		}
+	}
+	return indexes
+}
+
 func (c *inProcess) restartFrom(images []map[string]string) {
 	var err error
 	for i, conf := range c.confs {

@@ -184,7 +184,19 @@ func (c *inProcess) start(i int) {
 	c.stops[i] = func() {
 		cancel()
 		<-done
+		if !d.sup.StoppedCleanly() {
+			awaitUnlocked(c.confs[i].DataDir)
+		}
 	}
+}
+
+// awaitUnlocked waits for the tasks that have outlasted a node's shutdown, as can happen on a starved machine. They
+// hold the lock of the data directory. A real daemon's exit would end them, but here they would fail the next start.
+func awaitUnlocked(dataDir string) {
+	servertest.Eventually(func() bool {
+		release, err := lockDataDir(dataDir)
+		return err == nil && release() == nil
+	})
 }
 
 func (c *inProcess) stop(i int) {

@@ -2,6 +2,8 @@ package membershipd
 
 import (
 	"bytes"
+	"context"
+	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -12,6 +14,7 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
+	"github.com/unibus/unibus/sut/membershipd/internal/servertest"
 	"github.com/unibus/unibus/sut/store"
 )
 
@@ -30,12 +33,30 @@ var secretRemovals = map[string]func(*secretBucket){
 	"rollup": func(b *secretBucket) {
 		b.put("secret", "", nats.Header{server.JSMsgRollup: {server.JSMsgRollupSubject}})
 	},
-	"purge": func(b *secretBucket) { b.call("PURGE", fmt.Sprintf(`{"filter":"%s.secret"}`, b.cfg.Name)) },
+	"purge": func(b *secretBucket) {
+		b.remove(func(ctx context.Context, s jetstream.Stream) error {
+			return s.Purge(ctx, jetstream.WithPurgeSubject(b.cfg.Name+".secret"))
+		})
+	},
 	"delete": func(b *secretBucket) {
 		for _, seq := range b.secrets {
-			b.call("MSG.DELETE", fmt.Sprintf(`{"seq":%d,"no_erase":true}`, seq))
+			b.remove(func(ctx context.Context, s jetstream.Stream) error {
+				err := s.DeleteMsg(ctx, seq)
+				if _, getErr := s.GetMsg(ctx, seq); err != nil && errors.Is(getErr, jetstream.ErrMsgNotFound) {
+					return nil // an earlier attempt has deleted it
+				}
+				return err
+			})
 		}
 	},
+}
+
+// remove retries a removal until it is confirmed. A request that arrives during an election is dropped.
+func (b *secretBucket) remove(request func(context.Context, jetstream.Stream) error) {
+	servertest.RetryUntil(b.t, "the removal is confirmed", func(ctx context.Context) bool {
+		s, err := b.js.Stream(ctx, b.cfg.Name)
+		return err == nil && request(ctx, s) == nil
+	})
 }
 
 // TestPurgedValuesStayPurged removes a key in each way, and starts all nodes from the files that a kill leaves.

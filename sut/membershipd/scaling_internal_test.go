@@ -384,10 +384,18 @@ func (s *scaledStream) damage() {
 	}
 }
 
-// awaitFence waits until n3 has found that its replica differs. The list in the node's status is too short to tell.
+// awaitFence waits until n3 has found that its replica differs, and has paused its consumers. The list in the node's
+// status is too short to tell. The pause can come later than the fence: if a slow node misses the first vote, that vote
+// is a tie, which fences the replica but does not show that it is wrong.
 func (s *scaledStream) awaitFence() {
 	untilTrue(s, "n3 runs", func() bool { return s.c.nodes[badNode].running.Load() != nil })
 	untilTrue(s, "n3 has fenced its replica of "+s.name, s.member(badNode, "").Node.IsObserver)
+	for _, name := range s.onBadNode {
+		untilTrue(s, "n3 has paused "+s.name+"/"+name, func() (paused bool) {
+			s.member(badNode, "").StreamReplica().Consumers().WithConsumer(name, func(l seam.Ledger) { paused = l.Paused() })
+			return paused
+		})
+	}
 }
 
 func (s *scaledStream) scale(replicas int) {

@@ -54,9 +54,16 @@ func (s *stream) checkPacedDelivery(d seam.Delivery) {
 // protectPaced corrects a locked, paced consumer's leader, and installs the hooks that keep it correct.
 func (s *stream) protectPaced(consumer seam.Ledger) {
 	s.hookPaced(consumer)
-	if consumer.Term() != 0 && consumer.Config().AckPolicy != server.AckNone {
+	if consumer.Term() != 0 && consumer.Config().AckPolicy != server.AckNone && floorPassesSentMessages(consumer) {
 		s.lowerAckFloor(consumer) // a purge and the ack wait timer both drop the pending messages below the floor
 	}
+}
+
+// floorPassesSentMessages reports whether the leader's ack floor is above the last delivery in its store. Otherwise
+// checkPacedDelivery has already corrected the floor, and each removal is spared a search of all pending messages.
+func floorPassesSentMessages(consumer seam.Ledger) bool {
+	stored, err := consumer.Store().BorrowState()
+	return err != nil || stored == nil || *consumer.AckFloor() > stored.Delivered.Stream
 }
 
 // hookPaced installs the hooks in a leader's store and in its ack wait timer.

@@ -105,7 +105,13 @@ func (l Ledger) Name() string { return *consumerName.of(l.c) }
 func (l Ledger) Config() *server.ConsumerConfig { return consumerConfig.of(l.c) }
 
 // Store returns the consumer store, which holds the replicated state.
-func (l Ledger) Store() server.ConsumerStore { return *consumerStore.of(l.c) }
+func (l Ledger) Store() server.ConsumerStore {
+	store := *consumerStore.of(l.c)
+	if wrapper, wrapped := store.(*hookedStore); wrapped {
+		return completeStore{wrapper}
+	}
+	return store
+}
 
 // Term returns the term in which this replica leads the consumer, or 0 if it is not the leader.
 func (l Ledger) Term() uint64 {

@@ -21,8 +21,9 @@ func (l Ledger) ProtectDelayed(isDelayed func(seq uint64) bool) {
 	}
 }
 
-// Update leaves the delayed message out of state. Only the last message that the leader has taken can be delayed.
-func (s *hookedStore) Update(state *server.ConsumerState) error {
+// updateWithoutDelayed stores state without the delayed message. Only the last message that the leader has taken can
+// be delayed.
+func (s *hookedStore) updateWithoutDelayed(state *server.ConsumerState) error {
 	if s.isDelayed == nil {
 		return s.ConsumerStore.Update(state)
 	}
@@ -44,13 +45,4 @@ func (s *hookedStore) Update(state *server.ConsumerState) error {
 	corrected.Delivered.Stream = last - 1
 	corrected.AckFloor.Stream = min(state.AckFloor.Stream, last-1)
 	return s.ConsumerStore.Update(&corrected)
-}
-
-// isLeaderPosition tells a copy of the leader's memory from another replica's snapshot, which must not be changed.
-func (s *hookedStore) isLeaderPosition(delivered server.SequencePair) bool {
-	if !consumerLeader.of(s.ledger.c).Load() {
-		return false
-	}
-	next := s.ledger.Next()
-	return delivered.Consumer+1 == next.Consumer && delivered.Stream+1 == next.Stream
 }

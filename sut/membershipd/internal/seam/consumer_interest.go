@@ -59,7 +59,7 @@ func (l ConsumerSet) SortByAckFloor() {
 	floors := map[*consumer]uint64{}
 	for _, c := range consumersOf(l.stream) {
 		consumerLock.of(c).RLock()
-		if store := *consumerStore.of(c); store != nil {
+		if store := (Ledger{c}).Store(); store != nil {
 			if state, err := store.State(); err == nil {
 				floors[c] = state.AckFloor.Stream
 			}

@@ -25,7 +25,6 @@ type PausedConsumers map[*consumer]pausedConsumer
 
 type pausedConsumer struct {
 	configured, imposed *time.Time // the consumer's PauseUntil, and the value that replaces it during the pause
-	saved               savedState
 }
 
 // Set pauses or resumes the consumers of a stream replica that have no replica on another server. A paused consumer
@@ -49,15 +48,12 @@ func (p PausedConsumers) set(m Member, c *consumer, pause bool) bool {
 	if !wasPaused && (!pause || hasOtherReplicas(c)) {
 		return false
 	}
-	// The saved state keeps a paused consumer from losing its pending messages: see consumer_saved.go.
-	saved := previous.saved
-	if !wasPaused {
-		saved = saveState(c, streamState(m.stream).FirstSeq)
-	}
+	// A paused consumer must not lose the pending messages that its stream replica lacks: see consumer_withheld.go.
 	Ledger{c}.WithLock(func(l Ledger) {
-		saved.restoreStore(l)
-		if !pause {
-			saved.restoreLeader(l)
+		if pause {
+			l.withholdLost(m.stream)
+		} else {
+			l.returnWithheld()
 		}
 	})
 
@@ -79,7 +75,7 @@ func (p PausedConsumers) set(m Member, c *consumer, pause bool) bool {
 	if until := time.Now().Add(time.Minute).UTC(); configured == nil || configured.Before(until) {
 		cfg.PauseUntil = &until
 	}
-	p[c] = pausedConsumer{configured: configured, imposed: cfg.PauseUntil, saved: saved}
+	p[c] = pausedConsumer{configured: configured, imposed: cfg.PauseUntil}
 	return true
 }
 

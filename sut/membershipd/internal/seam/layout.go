@@ -325,7 +325,6 @@ var (
 	consumerRedelivered   = find[consumer, map[uint64]uint64]("rdc")
 	consumerAckTimer      = find[consumer, *time.Timer]("ptmr")
 	consumerAckTimerEnd   = find[consumer, time.Time]("ptmrEnd")
-	consumerQuit          = find[consumer, chan struct{}]("qch")
 	consumerLastAck       = find[consumer, time.Time]("lat")
 	consumerSignals       = find[consumer, []string]("sigSubs")
 	consumerFilters       = find[consumer, []*subjectFilter]("subjf")

@@ -99,7 +99,7 @@ func (m Member) Consumers() (consumers []Member) {
 func (m Member) ConsumerState() (state *server.ConsumerState, filters []string, err error) {
 	m.lock().RLock()
 	defer m.lock().RUnlock()
-	cfg, store := consumerConfig.of(m.consumer), *consumerStore.of(m.consumer)
+	cfg, store := consumerConfig.of(m.consumer), Ledger{m.consumer}.Store()
 	if store == nil {
 		return nil, nil, server.ErrStoreClosed
 	}
@@ -118,7 +118,7 @@ func (m Member) DropRemovedPending(settled []uint64) error {
 	load := m.Loader()
 	m.lock().Lock()
 	defer m.lock().Unlock()
-	store := *consumerStore.of(m.consumer)
+	store := Ledger{m.consumer}.Store()
 	if store == nil || consumerConfig.of(m.consumer).AckPolicy != server.AckExplicit {
 		return nil
 	}

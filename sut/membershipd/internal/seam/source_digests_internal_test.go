@@ -34,9 +34,14 @@ const foreseen = `(*stream).internalLoop (*stream).processJetStreamMsgWithBatch 
 	(*consumerFileStore).writeState (*consumerFileStore).writeStateLocked (*consumerFileStore).encryptState
 	(*consumerFileStore).Stop (*consumerFileStore).writeConsumerMeta`
 
+// dropping are the functions that load a consumer leader's memory, drop pending messages from it, or write it back.
+// consumer_withheld.go must know them all.
+const dropping = `(*consumer).readStoredState (*consumer).checkAckFloor (*consumer).checkRedelivered
+	(*consumer).writeStoreStateUnlocked`
+
 // reliedOn returns the digests of the functions that this package calls, stands in for, or interrupts at a log line.
 func reliedOn(t *testing.T) map[string]string {
-	src, names := readServer(t), strings.Fields(getters+" "+foreseen)
+	src, names := readServer(t), strings.Fields(getters+" "+foreseen+" "+dropping)
 	links, err := os.ReadFile("links.go")
 	if err != nil {
 		t.Fatal(err)

@@ -130,9 +130,14 @@ func (e *Expiry) Held() bool {
 // messages before Resume returns.
 func (e *Expiry) Resume() {
 	done := blockGroupCommits(e.store)
+	// Clearing the flag even briefly would let the store's timer expire messages.
+	if stillSuspended := e.setSuspending(false); stillSuspended {
+		done()
+		return
+	}
 	e.store.Ready() // clears the server's recovering flag, and sets the expiry timer
 	e.lock.Lock()
-	*e.expirySuspended = e.setSuspending(false)
+	*e.expirySuspended = e.setSuspending(false) // another Expiry may have suspended it meanwhile
 	e.lock.Unlock()
 	done()
 	if e.store.Type() == server.FileStorage {
