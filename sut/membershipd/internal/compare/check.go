@@ -241,7 +241,7 @@ func (c *Comparer) rememberSuspects(r *replica, rd *round, seqs seqset.Set) {
 func (c *Comparer) recordFinding(r *replica, rd *round) {
 	f := &finding{
 		location:         "in its last sequence",
-		status:           "it is being healed",
+		status:           "it is being resynced",
 		fenced:           !slices.Contains(rd.bestReplicas(), rd.self),
 		decided:          rd.decided(),
 		ignoredByHealthz: rd.hasOldNode && !rd.decided(),

@@ -91,6 +91,8 @@ type Comparer struct {
 	readBytes      atomic.Int64  // read to compute digests, for any node
 	uncomparedSeqs atomic.Uint64 // sequences that the content scan has yet to compare
 
+	seenUp sync.Map // the peer IDs of the nodes that have responded to a survey since this node started
+
 	refreshMu        sync.Mutex // serializes refreshReplicas, and guards refreshedAtIndex
 	refreshedAtIndex uint64     // the meta group's index for which replicas is complete; 0 forces a refresh
 	resyncMu         sync.Mutex // allows one resync at a time
@@ -131,6 +133,7 @@ func (c *Comparer) Run(ctx context.Context) error {
 	defer sub.Unsubscribe() //nolint:errcheck // the connection is about to close
 	c.running.Store(true)
 	c.Probation.SetCompareFunc(c.checkNow)
+	c.Probation.SetConfirmFunc(c.confirmMaxAge)
 	tasks.Go(func() { c.watchMetaFork(ctx) })
 	if c.Rate > 0 {
 		tasks.Go(func() { c.scanContents(ctx) })

@@ -51,7 +51,7 @@ func (c *Comparer) resyncConsumers(ctx context.Context, stream *replica) {
 		consumer.resyncing.Store(false)
 		// Go on regardless: the consumer may be unable to elect a leader until the stream is resynced.
 		if err != nil {
-			c.Log.Warn("a consumer keeps its own state while its stream is healed", "what", consumer.name, "why", err)
+			c.Log.Warn("a consumer keeps its own state while its stream is resynced", "what", consumer.name, "why", err)
 		}
 	}
 }

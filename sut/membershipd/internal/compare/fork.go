@@ -96,7 +96,7 @@ func (c *Comparer) repairFork(ctx context.Context, r *replica) error {
 		return errForked
 	}
 	// A fork needs no vote among the replicas, so the finding is final (decided) at once.
-	f := &finding{location: "in its Raft log", status: "it is being healed", fenced: true, decided: true}
+	f := &finding{location: "in its Raft log", status: "it is being resynced", fenced: true, decided: true}
 	surplus, err := c.missingFromLeader(ctx, r)
 	if err != nil {
 		f.status = err.Error()
@@ -131,7 +131,7 @@ func (c *Comparer) repairFork(ctx context.Context, r *replica) error {
 		c.OnEmptied(r.StreamReplica())
 	}
 	if emptied {
-		c.Log.Warn("this node gives up its own history of a replica, and copies the leader", "what", r.name)
+		c.Log.Warn("this node gives up its own history of a replica, and resyncs it from the leader", "what", r.name)
 		r.fork.forked.Store(false)
 		c.recordResync(r)
 	}

@@ -21,8 +21,8 @@ import (
 // it has applied its logs up to the watermark, and returns its own watermark for the next request. Otherwise a replica
 // that merely lags would seem to lack messages, and would be resynced.
 //
-// The kinds of request, called verbs, are described in protocol.go. verbLogMatch, verbFetch, verbChoose and verbVerify
-// are no part of a round, so they neither wait for a watermark nor return one.
+// The kinds of request, called verbs, are described in protocol.go. verbLogMatch, verbFetch, verbChoose, verbVerify
+// and verbMaxAge are no part of a round, so they neither wait for a watermark nor return one.
 //
 // A finding is a confirmed difference between the local replica and its peers, and to resync a replica is to replace
 // its contents. A log has forked if it has committed entries that its leader lacks (fork.go).
@@ -44,8 +44,7 @@ func (c *Comparer) handle(ctx context.Context, req request) (resp response, err 
 		c.refreshReplicas() // a replica that no poll has found yet would count as absent, and so not be verified
 	}
 	r := c.replicaByGroup(req.Group)
-	// verbFetch, verbChoose and verbVerify must also work on a replica that is not comparable, such as one
-	// without a leader.
+	// These verbs must also work on a replica that is not comparable, such as one without a leader.
 	switch {
 	case r == nil:
 		return resp, errNotCurrent
@@ -55,6 +54,8 @@ func (c *Comparer) handle(ctx context.Context, req request) (resp response, err 
 		return c.handleChoose(r, req.Chosen), nil
 	case req.Verb == verbVerify:
 		return c.handleVerify(ctx, r), nil
+	case req.Verb == verbMaxAge && r.isStream():
+		return response{MaxAge: r.StreamConfig().MaxAge}, nil
 	case !c.isComparable(r) || !c.waitForWatermark(ctx, r, req.After):
 		return resp, errNotCurrent
 	}

@@ -69,7 +69,7 @@ func (c *Comparer) reportToProbation(ctx context.Context, r *replica, rd *round,
 	case rd == nil:
 		result = c.describeFailure(r, err).result()
 	// The messages agree, but this node may still have an outdated max_age, and would then expire messages early.
-	case r.asset.Account != streams.AccountControl && r.StreamConfig().MaxAge > 0 && !c.waitForMeta(ctx, rd.after):
+	case c.Probation.ResumesExpiry(r.StreamReplica()) && !c.waitForMeta(ctx, rd.after):
 		result = probation.Pending
 	// The responding replicas have all lost the same messages, and no durable consumer needs them (see lostJobs). Give
 	// the remaining replica a moment, because nodes often start together.
@@ -77,6 +77,29 @@ func (c *Comparer) reportToProbation(ctx context.Context, r *replica, rd *round,
 		result = probation.Unanswered
 	}
 	c.Probation.ReportComparison(r.StreamReplica(), began, result)
+}
+
+// confirmMaxAge reports whether a quorum of a stream's replicas has responded, and none of them keeps messages for
+// longer than the local replica.
+func (c *Comparer) confirmMaxAge(ctx context.Context, group string) bool {
+	c.refreshReplicas()
+	r := c.replicaByGroup(group)
+	if r == nil {
+		return false
+	}
+	own, voters := r.StreamConfig().MaxAge, r.Node.VotingPeerNames()
+	responded := 0
+	for _, node := range voters {
+		resp, err := c.ask(ctx, node, request{Verb: verbMaxAge, Group: group})
+		if err != nil {
+			continue
+		}
+		if resp.MaxAge == 0 || resp.MaxAge > own {
+			return false
+		}
+		responded++
+	}
+	return responded > len(voters)/2
 }
 
 // A failedCheck describes a replica on probation whose comparison has ended with an error.

@@ -44,6 +44,7 @@ const (
 	verbLogMatch verb = "bound"    // to the leader: how far can this follower's log match yours?
 	verbChoose   verb = "choose"   // apply the operator's decision, or ask whether one is needed
 	verbVerify   verb = "verify"   // is your replica fit to become the only one?
+	verbMaxAge   verb = "max-age"  // what is your replica's max_age?
 
 	verbEvictions verb = "evictions" // which of these sequences have the stream's limits evicted?
 )
@@ -101,6 +102,8 @@ type response struct {
 	// For verbVerify.
 	Leads      bool   `json:"leads,omitempty"`      // a scale-down would keep this replica
 	Unverified string `json:"unverified,omitempty"` // why the replica has not passed; "" if it has
+
+	MaxAge time.Duration `json:"max_age,omitempty"` // for verbMaxAge
 
 	MayHaveEvictions bool              `json:"evicts,omitempty"` // verbEvictions may have something to report
 	Evictions        absence.Evictions `json:"evictions,omitzero"`

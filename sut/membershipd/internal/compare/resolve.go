@@ -83,7 +83,7 @@ func (c *Comparer) Resolve(ctx context.Context, req control.ResolveRequest, reco
 	}
 	for _, node := range nodes {
 		if _, err := c.ask(ctx, node, request{Verb: verbChoose, Group: group, Chosen: chosen}); err != nil {
-			return control.Errorf(control.Unknown, "cannot tell %s, so repeat the command: %v", c.js.NodeName(node), err)
+			return control.Errorf(control.Unknown, "cannot tell %s, so run the command again: %v", c.js.NodeName(node), err)
 		}
 	}
 	return nil

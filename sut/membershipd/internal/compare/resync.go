@@ -37,7 +37,7 @@ const (
 	copyPollInterval = 100 * time.Millisecond
 )
 
-const haltedMessage = "it is not healed, because of --on-corruption=halt"
+const haltedMessage = "it is not resynced, because of --on-corruption=halt"
 
 // tryResync resyncs the replica if that is possible now, and otherwise updates the finding's status with the reason.
 // It does nothing while another of the node's replicas is being resynced. An ambiguous round leads to resync even if it
@@ -55,7 +55,7 @@ func (c *Comparer) tryResync(ctx context.Context, r *replica, rd *round) {
 	case amb == unambiguous && !c.AutoResync:
 		setStatus(haltedMessage)
 	case amb == unambiguous && !rd.decided():
-		setStatus(fmt.Sprintf("%d of %d replicas answer, too few to tell which is right", rd.responders, rd.groupSize))
+		setStatus(fmt.Sprintf("%d of %d replicas answered, too few to tell which is right", rd.responders, rd.groupSize))
 	case time.Now().Before(r.nextResyncAt):
 		if r.resyncUnconfirmed { // no check has found the replica equal since its last resync
 			setStatus("it differs again after a repair; the next one begins at " + r.nextResyncAt.UTC().Format(time.RFC3339))
@@ -63,7 +63,7 @@ func (c *Comparer) tryResync(ctx context.Context, r *replica, rd *round) {
 	case c.resyncMu.TryLock():
 		defer c.resyncMu.Unlock()
 		if err := c.resync(ctx, r); err != nil && ctx.Err() == nil {
-			c.Log.Warn("a replica that differs is not healed yet", "what", r.name, "why", err)
+			c.Log.Warn("a replica that differs is not resynced yet", "what", r.name, "why", err)
 			setStatus(err.Error())
 		}
 	}

@@ -165,8 +165,12 @@ func (rd *round) askAll(ctx context.Context, req request) ([]response, []error) 
 	req.Background = rd.background
 	responses := make([]response, len(rd.nodes))
 	errs := make([]error, len(rd.nodes))
+	ask := rd.c.ask
+	if req.Verb == verbSurvey {
+		ask = rd.c.impatientAsk()
+	}
 	_ = await.Each(len(rd.nodes), func(i int) error {
-		responses[i], errs[i] = rd.c.ask(ctx, rd.nodes[i], req)
+		responses[i], errs[i] = ask(ctx, rd.nodes[i], req)
 		return nil
 	})
 	for _, resp := range responses {

@@ -105,6 +105,8 @@ type Manager struct {
 	// are not put on probation. Unlike metaView.configCurrent, it stays set when the node loses contact.
 	startupSynced     atomic.Bool
 	requestComparison atomic.Pointer[func(group string) bool] // see SetCompareFunc
+	confirmMaxAge     atomic.Pointer[ConfirmFunc]
+	deferrals         []*deferral // only the Run goroutine uses the slice
 	contact           contact
 	// awaitingVerdict counts the probations that have had neither Agrees nor Differs. A decrease shows that the queue
 	// of comparisons is moving. Probations that ended without a verdict stay in the count.
@@ -143,6 +145,7 @@ func (mgr *Manager) Run(ctx context.Context) error {
 		began := time.Now()
 		replicas := mgr.replicasOnProbation()
 		mgr.updateMetaView(&meta)
+		mgr.reviewDeferrals(ctx, &tasks, meta.configCurrent)
 		for _, r := range replicas {
 			if r.endIf(func(since time.Time) bool { return mgr.advance(r, since, &meta) }) {
 				tasks.Go(func() { mgr.release(r) })
@@ -152,7 +155,7 @@ func (mgr *Manager) Run(ctx context.Context) error {
 		const sleepFactor = 4
 		await.Sleep(ctx, sleepFactor*min(time.Since(began), maxPollInterval))
 		var nextPoll <-chan time.Time
-		if len(replicas) > 0 || !mgr.startupSynced.Load() {
+		if len(replicas)+len(mgr.deferrals) > 0 || !mgr.startupSynced.Load() {
 			// Poll quickly after a catch-up, when a release is likely, and then ever more slowly.
 			backoff := time.Since(meta.lastCatchUpAt) / 50 // reaches maxPollInterval after about 5 s
 			nextPoll = time.After(min(minPollInterval+backoff, maxPollInterval))

@@ -28,7 +28,8 @@ import (
 //	released, done        the holds are lifted
 //
 // Without a meta leader, the replica goes on with the configuration that it has after configTimeout. It still needs
-// its comparison, which finds any message that an outdated configuration has removed.
+// its comparison, which finds any message that an outdated configuration has removed. Its expiry then needs
+// separate evidence (max_age.go).
 
 // A Result is the outcome of comparing a replica with its peers. Agrees and Differs are verdicts.
 type Result int32
@@ -58,6 +59,7 @@ type replica struct {
 	latestResult atomic.Int32  // a Result
 	missedUpdate atomic.Bool   // see Manager.MissedUpdate
 	overdue      atomic.Bool   // it has waited for longer than overdueAfter
+	defersExpiry atomic.Bool   // its expiry no longer depends on the probation; see max_age.go
 	firstVerdict sync.Once     // decrements Manager.awaitingVerdict
 
 	// Only the Run goroutine uses these fields.
@@ -193,9 +195,15 @@ func (mgr *Manager) advance(r *replica, since time.Time, meta *metaView) bool {
 	}
 	stalled := mgr.stalledFor(r)
 	// Without a meta leader, the configuration cannot be confirmed. Do not wait for one forever.
-	withoutMetaLeader := min(time.Since(r.caughtUpAt), time.Since(meta.leaderHeardAt))
+	withoutMetaLeader := time.Since(meta.leaderHeardAt)
+	if mgr.startupSynced.Load() { // Run does not poll between probations, so leaderHeardAt may be far too old
+		withoutMetaLeader = min(withoutMetaLeader, time.Since(r.caughtUpAt))
+	}
 	if !meta.configCurrent && withoutMetaLeader <= configTimeout {
 		return false
+	}
+	if !meta.configCurrent {
+		mgr.deferExpiry(r)
 	}
 	return mgr.mayServe(r, node.Group(), stalled)
 }
