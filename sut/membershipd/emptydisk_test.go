@@ -3,26 +3,38 @@
 package membershipd_test
 
 import (
+	"net/http"
 	"os"
 	"testing"
-
-	"github.com/unibus/unibus/sut/membershipd/internal/servertest"
+	"time"
 )
 
-func TestAnEmptyNodeJoinsAMajorityWhileAnotherNodeIsDown(t *testing.T) {
+// Three of five nodes keep running. The empty node must wait nevertheless, because it shares a bucket with the node
+// that is down, which may have the only copy of the bucket's last writes.
+func TestAnEmptyNodeWaitsForANodeWithWhichItSharesAStream(t *testing.T) {
 	t.Parallel()
-	const emptied, down = 3, 4
 	c := newTestClusterOf(t, 5)
-	for i := range c.configs {
+	all := []int{0, 1, 2, 3, 4}
+	for i := range all {
 		c.start(t, i)
 	}
-	c.converge(t, 3, 0, 1, 2, emptied, down)
+	c.converge(t, 3, all...)
+	var holders []int
+	for i := range all {
+		if c.status(t, i).Buckets[0].Local {
+			holders = append(holders, i)
+		}
+	}
+	emptied, down := holders[0], holders[1]
 	c.nodes[emptied].killAndWait()
 	c.nodes[down].killAndWait()
 	if err := os.RemoveAll(c.configs[emptied].DataDir); err != nil {
 		t.Fatal(err)
 	}
 	c.start(t, emptied)
-	c.untilHTTP(t, emptied, "statusz", 200, "")
-	servertest.WaitUntil(t, "the empty node takes part", func() bool { return c.status(t, emptied).Quorum.Have == 4 })
+	const waiting = "3 of 4 other nodes answered"
+	c.untilHTTP(t, emptied, "healthz", http.StatusServiceUnavailable, waiting)
+	c.neverReady(t, emptied, 5*time.Second, "this node's disk is empty")
+	c.start(t, down)
+	c.converge(t, 3, all...)
 }

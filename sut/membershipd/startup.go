@@ -289,8 +289,7 @@ func startMonitors(_ context.Context, tasks *supervisor.Group, r *runningParts) 
 func (n *node) startAuditTrail(_ context.Context, tasks *supervisor.Group, r *runningParts) error {
 	tasks.GoOrFail("audit trail", r.audit.Run)
 	tasks.Go("audit of repairs", func(ctx context.Context) {
-		// Losses in streams that turn out to be deleted are discarded first. Fail ignores a nil error.
-		n.sup.Fail(n.store.guard.ConfirmLosses(ctx))
+		n.store.guard.ConfirmLosses(ctx) // discards the losses in streams that turn out to be deleted
 		r.audit.RecordRepairs(ctx, api.Repairs{Node: n.cfg.Name, Key: n.secrets.identity.PublicKey, Started: n.startedAt,
 			What: n.store.repairs()})
 	})

@@ -142,7 +142,7 @@ func (g *Guard) send(m *nats.Msg, q question) {
 	var err error
 	switch {
 	case !ok:
-		err = errors.New("there is no copy")
+		err = errors.New("there is no replica")
 	case q.wholeLog():
 		var snap store.Snapshot
 		snap, err = s.Snapshot()
@@ -191,7 +191,7 @@ func (o *others) conn() (*nats.Conn, error) {
 	}
 	if _, err := nc.Subscribe(Subject, o.answer); err != nil {
 		stop()
-		return nil, fmt.Errorf("listen for questions about copies: %w", err)
+		return nil, fmt.Errorf("listen for questions about replicas: %w", err)
 	}
 	o.nc, o.stop = nc, stop
 	return nc, nil
@@ -287,7 +287,7 @@ func (o *others) fetch(ctx context.Context, q question) (ship shipment, body []b
 	}
 }
 
-var errNotWhole = errors.New("the copy is not whole any more")
+var errNotWhole = errors.New("the replica is no longer intact")
 
 // source reads the copy of another node. With whole it refuses one that is damaged.
 func (o *others) source(node, target string, log, whole bool) store.Source {

@@ -8,19 +8,12 @@ import (
 	"slices"
 	"time"
 
-	"github.com/unibus/unibus/sut/base/await"
 	"github.com/unibus/unibus/sut/membershipd/internal/seam"
 )
 
 // This file avoids false reports of data loss. If a stream is damaged on this node and no other node has it, a client
 // may simply have deleted the stream while this node was down. The repair cannot tell, because it runs before the node
 // has caught up with the meta group. It marks the loss as unconfirmed, and ConfirmLosses decides later.
-
-const (
-	// confirmTimeout is how long ConfirmLosses waits for the node to become ready before it reports the losses.
-	confirmTimeout = time.Minute
-	confirmPoll    = 20 * time.Millisecond
-)
 
 // suggestsDeletion reports whether the other nodes' answers about a replicated stream with the given creation time
 // suggest that it was deleted: every node that answered either lacks the stream or has a newer stream with the same
@@ -34,29 +27,25 @@ func (e evidence) suggestsDeletion(created time.Time) bool {
 }
 
 // ConfirmLosses settles the unconfirmed losses, which are losses in streams that no other node had during the repair.
-// It waits until the node is ready and so has current stream assignments. It then discards the losses in streams that
-// were deleted, and reports the rest. If the node does not become ready in time, it reports them all.
-func (g *Guard) ConfirmLosses(ctx context.Context) error {
+// It waits until the node has the current stream assignments. It then discards the losses in streams that were deleted,
+// and reports the rest. The wait has no timeout, because only the assignments tell a loss from a deletion.
+func (g *Guard) ConfirmLosses(ctx context.Context) {
 	g.mu.Lock()
 	// UnconfirmedCreatedAt is the damaged stream's creation time while the loss is unconfirmed, and zero otherwise.
 	unconfirmed := slices.DeleteFunc(slices.Collect(maps.Values(g.quarantines)),
 		func(loss quarantine) bool { return loss.UnconfirmedCreatedAt.IsZero() })
 	g.mu.Unlock()
 	if len(unconfirmed) == 0 {
-		return nil
+		return
 	}
 	slices.SortFunc(unconfirmed, func(a, b quarantine) int { return cmp.Compare(a.dir, b.dir) })
-	waitCtx, cancel := context.WithTimeout(ctx, confirmTimeout)
-	defer cancel()
-	ready := await.Until(waitCtx, confirmPoll, g.cfg.Ready)
-	js := seam.JetStreamOf(g.server.Load())
-	if js == nil || ctx.Err() != nil { // the next start decides
-		return seam.CheckLayout() // an error only if js is nil because this nats-server lacks fields that we need
+	assigned, ok := g.awaitAssignments(ctx)
+	if !ok {
+		return // the next start decides
 	}
-	assigned := js.Assets() // the meta group's assignments
 	for _, loss := range unconfirmed {
 		var err error
-		if ready && g.streamWasDeleted(loss, assigned) {
+		if g.streamWasDeleted(loss, assigned) {
 			g.log.Info("the damaged stream was deleted while this node was down: nothing is lost", "what", loss.What)
 			err = g.discardLoss(loss)
 		} else {
@@ -69,7 +58,6 @@ func (g *Guard) ConfirmLosses(ctx context.Context) error {
 				"what", loss.What, "error", err)
 		}
 	}
-	return nil
 }
 
 // streamWasDeleted reports whether the stream of a loss is no longer assigned, or has been replaced by another

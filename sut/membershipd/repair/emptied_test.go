@@ -117,7 +117,7 @@ func TestEmptiedInAScaleDown(t *testing.T) {
 	must(t, os.WriteFile(index, outdated, 0o600))
 	n.setReplicas(0, 1)
 	g, done := n.start(0, repair.PolicyRepair)
-	n.waits(g, done, "0 of 2 other nodes answer")
+	n.waits(g, done, "0 of 2 other nodes answered")
 	n.start(1, repair.PolicyRepair)
 	if n.await(done); len(g.Status().Lost) > 0 {
 		t.Errorf("n1 reports as lost: %v", g.Status().Lost)
@@ -130,7 +130,7 @@ func TestEmptyReplicaGetsItsMessages(t *testing.T) {
 	n := newNodes(t, jetstream.StreamConfig{})
 	n.empty(0, nil)
 	g, done := n.start(0, repair.PolicyRepair)
-	n.waits(g, done, "0 of 2 other nodes answer")
+	n.waits(g, done, "0 of 2 other nodes answered")
 	n.start(1, repair.PolicyRepair)
 	if n.await(done); n.digest(0) != n.digest(1) {
 		t.Error("n1 does not have everything")
@@ -159,7 +159,7 @@ func TestSameBlockMissingTwice(t *testing.T) {
 		must(t, os.Remove(filepath.Join(n.copyOf(i).Dir, "msgs", "2.blk")))
 		guards[i], done[i] = n.start(i, repair.PolicyRepair)
 	}
-	n.waits(guards[0], done[0], "1 of 2 other nodes answer")
+	n.waits(guards[0], done[0], "1 of 2 other nodes answered")
 	n.start(2, repair.PolicyRepair)
 	for i := range guards {
 		if n.await(done[i]); n.digest(i) != want {

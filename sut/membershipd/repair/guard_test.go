@@ -296,7 +296,7 @@ func TestLostMessage(t *testing.T) {
 	n.flip(0, 300)
 	first, one := n.start(0, repair.PolicyRepair)
 	_, two := n.start(1, repair.PolicyRepair)
-	n.waits(first, one, "1 of 2 other nodes answer")
+	n.waits(first, one, "1 of 2 other nodes answered")
 	_, three := n.start(2, repair.PolicyRepair)
 	for _, done := range []<-chan error{one, two, three} {
 		n.await(done)
@@ -366,7 +366,7 @@ func TestDamagedEndOfLog(t *testing.T) {
 	_, behind := n.start(2, repair.PolicyRepair)
 	n.await(behind)
 	g, done := n.start(0, repair.PolicyRepair)
-	n.waits(g, done, "1 of 2 other nodes answer")
+	n.waits(g, done, "1 of 2 other nodes answered")
 	_, whole := n.start(1, repair.PolicyRepair)
 	n.await(whole)
 	n.await(done)
@@ -408,7 +408,7 @@ func TestPowerFailureDuringSync(t *testing.T) {
 // The damaged node remembers a cluster of three.
 func TestMembersChangedMeanwhile(t *testing.T) {
 	t.Parallel()
-	for size, waits := range map[int]string{2: "", 4: "1 of 3 other nodes answer"} {
+	for size, waits := range map[int]string{2: "", 4: "1 of 3 other nodes answered"} {
 		n := newNodes(t, jetstream.StreamConfig{})
 		n.makeLogs()
 		n.flip(0, messages)
@@ -490,7 +490,7 @@ func TestMetadata(t *testing.T) {
 	must(t, os.WriteFile(meta, bytes.Replace(b, []byte(`"num_replicas":3`), []byte(`"num_replicas":1`), 1), 0o600))
 	n.flip(0, 57) // its metadata say that there is no other copy
 	g, done := n.start(0, repair.PolicyRepair)
-	n.waits(g, done, "0 of 2 other nodes answer")
+	n.waits(g, done, "0 of 2 other nodes answered")
 	_, other := n.start(1, repair.PolicyRepair)
 	n.await(other)
 	n.await(done)

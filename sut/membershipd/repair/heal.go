@@ -78,7 +78,7 @@ func (g *Guard) dropSuperseded(ctx context.Context, meta store.Stream) error {
 		set.CountIf(!d.isLog, workaround.StreamSuperseded)
 		g.superseded[s.Dir] = true
 		g.setHoles(d.target(), nil)
-		g.log.Warn("an old copy was moved out of the store", "what", d.String(), "to", d.quarantine.dir)
+		g.log.Warn("an old replica was quarantined", "what", d.String(), "to", d.quarantine.dir)
 	}
 	return nil
 }
@@ -291,7 +291,7 @@ func (e evidence) missing() error {
 		return fmt.Errorf("%s may have the missing messages in its Raft log; this node waits until it has applied them, "+
 			"unless it runs with --on-corruption=%s", node, PolicySalvage)
 	}
-	return fmt.Errorf("%d of %d other nodes answer, and none of them has all that is missing here; this node waits for "+
+	return fmt.Errorf("%d of %d other nodes answered, and none of them has all that is missing here; this node waits for "+
 		"the rest, unless it runs with --on-corruption=%s",
 		len(e.others), e.nodes-1, PolicySalvage)
 }

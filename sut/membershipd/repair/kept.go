@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/antithesishq/antithesis-sdk-go/assert"
+	"github.com/dustin/go-humanize/english"
 
 	"github.com/unibus/unibus/sut/base/durable"
 	"github.com/unibus/unibus/sut/membershipd/health"
@@ -81,14 +82,17 @@ func (k quarantine) messageLoss() string {
 		return fmt.Sprintf("%s: its only replica was gone when this node started, so any messages that it held are lost, "+
 			"and their sequences are used again; see %s", k.What, k.dir)
 	case k.Dropped > 0:
-		return fmt.Sprintf("%s: this node has dropped %d messages with a missing part of a file, see %s; "+
-			"if other nodes have replicas, start this one on an empty disk", k.What, k.Dropped, k.dir)
+		return fmt.Sprintf("%s: this node has dropped %s with a missing part of a file, see %s; "+
+			"if other nodes have replicas, start this one on an empty disk", k.What, english.Plural(k.Dropped, "message", ""),
+			k.dir)
 	case len(k.Lost) > 1:
-		return fmt.Sprintf("%s: %s, and %d more gaps; what is left of them is in %s", k.What, k.Lost[0], len(k.Lost)-1, k.dir)
+		return fmt.Sprintf("%s: %s, and %s; what is left of them is in %s", k.What, k.Lost[0],
+			english.Plural(len(k.Lost)-1, "more gap", ""), k.dir)
 	case len(k.Lost) > 0:
 		return fmt.Sprintf("%s: %s; what is left is in %s", k.What, k.Lost[0], k.dir)
 	case k.Alone > 0:
-		return fmt.Sprintf("%s: %d messages were only on this node, and are in %s", k.What, k.Alone, k.dir)
+		return fmt.Sprintf("%s: %s only on this node, and %s in %s", k.What,
+			english.Plural(k.Alone, "message was", "messages were"), english.PluralWord(k.Alone, "is", "are"), k.dir)
 	}
 	return ""
 }

@@ -7,8 +7,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/nats-io/nats-server/v2/server"
-
 	"github.com/unibus/unibus/sut/membershipd/internal/seam"
 	"github.com/unibus/unibus/sut/membershipd/internal/streams"
 	"github.com/unibus/unibus/sut/store"
@@ -24,6 +22,8 @@ type raftLogs struct {
 	// Reaches names the running nodes to which the node has a route. Only a node that has caught up with a meta leader
 	// fills it in, and earlier releases never do.
 	Reaches []string `json:"reaches,omitempty"`
+	// PeerSets has the members of the cluster's Raft groups, as peer IDs and each set once. It comes with Reaches.
+	PeerSets [][]string `json:"peer_sets,omitempty"`
 }
 
 // followsMetaLeader reports whether the answering node is part of a running cluster. Such a node has a route to at
@@ -49,8 +49,8 @@ func (g *Guard) WaitUntilReplicated(ctx context.Context, connect streams.Connect
 	for patience := firstPatience; ctx.Err() == nil; patience = min(2*patience, askWithin) {
 		round, cancel := context.WithTimeout(ctx, patience)
 		said, err := peers.ask(round, question{AllLogs: true}, g.isNewTo)
-		why := fmt.Sprintf("%d of %d other nodes answer", len(said), peers.size-1)
-		if len(said) >= peers.size-1 || g.silentNodesAreAway(said, peers.size) {
+		why := fmt.Sprintf("%d of %d other nodes answered", len(said), peers.size-1)
+		if len(said) >= peers.size-1 || g.silentNodesAreAway(said, peers.size) && g.quorumsHaveAnswered(said) {
 			if goal == nil {
 				goal = longest(said)
 			}
@@ -68,8 +68,7 @@ func (g *Guard) WaitUntilReplicated(ctx context.Context, connect streams.Connect
 }
 
 // silentNodesAreAway reports whether a majority of the cluster is running, and reaches none of the nodes that have not
-// answered. The answers are then enough. If a Raft group has a quorum among the nodes that have answered, one of them
-// has each committed entry. Any other group has no leader, and so cannot fill this node's log, until a node returns.
+// answered.
 func (g *Guard) silentNodesAreAway(said []answer, size int) bool {
 	heard := map[string]bool{g.cfg.Name: true}
 	for _, a := range said {
@@ -85,6 +84,24 @@ func (g *Guard) silentNodesAreAway(said []answer, size int) bool {
 		}
 	}
 	return running > size/2
+}
+
+// quorumsHaveAnswered reports whether each Raft group of this node has a quorum among the nodes that have answered. One
+// of them then has each committed entry.
+//
+// Otherwise only a silent node may have some entries. If that node returned, and failed again while it refilled this
+// node's log, this node would vote for a member that lacks them. Such a group has no leader until the silent node
+// returns, with or without this node. A group of two is exempt, because it has no third member to elect.
+func (g *Guard) quorumsHaveAnswered(said []answer) bool {
+	answered := map[string]bool{}
+	for _, a := range said {
+		answered[store.PeerID(a.Node)] = true
+	}
+	lacksQuorum := func(peers []string) bool {
+		heard := slices.DeleteFunc(slices.Clone(peers), func(peer string) bool { return !answered[peer] })
+		return slices.Contains(peers, g.peerID) && len(peers) > 2 && len(heard) <= len(peers)/2
+	}
+	return !slices.ContainsFunc(said, func(a answer) bool { return slices.ContainsFunc(a.PeerSets, lacksQuorum) })
 }
 
 // isNewTo reports whether another node has a store that does not know this node. A new member has
@@ -124,18 +141,22 @@ func (g *Guard) raftLogs(ctx context.Context) raftLogs {
 	all := raftLogs{Ends: map[string]store.Position{}}
 	all.Members, _, _ = store.Peers(g.cfg.DataDir)
 	logs, _ := g.logs()
-	srv := g.server.Load()
-	assigned := g.assignedGroups(srv)
-	if assigned != nil {
-		for _, route := range streams.Routes(srv) {
+	assigned, current := g.assignments()
+	if current {
+		for _, route := range streams.Routes(g.server.Load()) {
 			if streams.ValidName(route.RemoteName) { // a node that only waits, like the one that asks, has no such name
 				all.Reaches = append(all.Reaches, route.RemoteName)
 			}
 		}
+		all.PeerSets = peerSets(assigned)
+	}
+	isMember := map[string]bool{streams.MetaGroup: true}
+	for _, a := range assigned {
+		isMember[a.Group] = slices.Contains(a.Peers, g.peerID)
 	}
 	for _, l := range logs {
 		// A crash can leave the log of a removed replica behind. It would never catch up.
-		if assigned != nil && !assigned[l.Name] {
+		if current && !isMember[l.Name] {
 			continue
 		}
 		if end, err := l.End(ctx); err == nil && end.Index > 0 {
@@ -145,22 +166,10 @@ func (g *Guard) raftLogs(ctx context.Context) raftLogs {
 	return all
 }
 
-// assignedGroups returns the names of the Raft groups that this node belongs to. It returns nil unless the node has
-// caught up with a meta leader, and so knows the current assignments. srv may be nil.
-func (g *Guard) assignedGroups(srv *server.Server) map[string]bool {
-	if srv == nil {
-		return nil
+func peerSets(assigned []seam.Asset) (sets [][]string) {
+	for _, a := range assigned {
+		sets = append(sets, slices.Sorted(slices.Values(a.Peers)))
 	}
-	js := seam.JetStreamOf(srv)
-	if js == nil {
-		return nil
-	}
-	if meta := js.Meta(); meta.Node == nil || meta.Node.Leaderless() || !meta.Running || !meta.CaughtUp() {
-		return nil
-	}
-	groups := map[string]bool{streams.MetaGroup: true}
-	for _, a := range js.Assets() {
-		groups[a.Group] = slices.Contains(a.Peers, g.peerID)
-	}
-	return groups
+	slices.SortFunc(sets, slices.Compare)
+	return slices.CompactFunc(sets, slices.Equal)
 }

@@ -3,6 +3,8 @@ package repair
 import (
 	"strings"
 	"testing"
+
+	"github.com/unibus/unibus/sut/store"
 )
 
 func TestAnEmptyNodeNeedNotWaitForNodesThatAMajorityCannotReach(t *testing.T) {
@@ -25,6 +27,26 @@ func TestAnEmptyNodeNeedNotWaitForNodesThatAMajorityCannotReach(t *testing.T) {
 		}
 		if got := (&Guard{cfg: Config{Name: "n1"}}).silentNodesAreAway(said, c.size); got != c.want {
 			t.Errorf("%s: the answers are enough: %t, want %t", name, got, c.want)
+		}
+	}
+}
+
+func TestAnEmptyNodeNeedsTheAnswersOfAQuorumOfEachOfItsGroups(t *testing.T) {
+	// n1 asks, and n5 is away.
+	for group, want := range map[string]bool{
+		"n1 n2 n3": true, "n1 n2 n3 n4 n5": true, "n2 n3 n5": true, "n1 n5": true, "n1": true,
+		"n1 n2 n5": false, "n1 n2 n3 n5": false,
+	} {
+		var peers []string
+		for node := range strings.FieldsSeq(group) {
+			peers = append(peers, store.PeerID(node))
+		}
+		var said []answer
+		for _, node := range []string{"n2", "n3", "n4"} {
+			said = append(said, answer{testimony: testimony{Node: node}, raftLogs: raftLogs{PeerSets: [][]string{peers}}})
+		}
+		if got := (&Guard{peerID: store.PeerID("n1")}).quorumsHaveAnswered(said); got != want {
+			t.Errorf("with a group on %s, the answers are enough: %t, want %t", group, got, want)
 		}
 	}
 }

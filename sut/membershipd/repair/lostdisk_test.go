@@ -53,7 +53,7 @@ func TestLostDisk(t *testing.T) {
 	t.Parallel()
 	n := laggingThird(t)
 	g, done := n.startEmpty("n1", repair.PolicyRepair)
-	n.waits(g, done, "1 of 2 other nodes answer")
+	n.waits(g, done, "1 of 2 other nodes answered")
 	_, second := n.start(1, repair.PolicyIgnore)
 	n.await(second)
 	n.waits(g, done, "n3 has not caught up in the Raft group S")

@@ -59,7 +59,7 @@ func (g *Guard) whyNeeded(ctx context.Context, nc *nats.Conn, refuses func(answe
 	case i >= 0:
 		return answers[i].Node + " is not ready, is about to restart, or runs an earlier release"
 	case len(answers) < peers.size-1:
-		return fmt.Sprintf("%d of %d other nodes answer", len(answers), peers.size-1)
+		return fmt.Sprintf("%d of %d other nodes answered", len(answers), peers.size-1)
 	}
 	return ""
 }

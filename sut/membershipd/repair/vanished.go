@@ -246,7 +246,7 @@ func (g *Guard) recallInventory(ctx context.Context, nc *nats.Conn) ([]string, e
 			return nil, err
 		}
 		if len(said) < peers.size/2 { // together with this node, that is a majority
-			return nil, fmt.Errorf("%d of %d other nodes answer", len(said), peers.size-1)
+			return nil, fmt.Errorf("%d of %d other nodes answered", len(said), peers.size-1)
 		}
 		for _, a := range said {
 			groups = append(groups, a.Inventory...)
