@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"runtime/debug"
 
 	"github.com/dustin/go-humanize/english"
 	"github.com/spf13/cobra"
@@ -56,7 +57,8 @@ func newApply(getenv func(string) string) *cobra.Command {
 		Use: "apply --file FILE", Short: "Create or update users, roles, rooms and members from a file", Args: cobra.NoArgs,
 		Long: `Create or update users, roles, rooms and members from a file. "membershipd export" prints such a
 file, which you can keep in git. Applying the same file again changes nothing. Several YAML documents,
-separated by "---", count as one file. The file may be UTF-8 or UTF-16, and up to 128 MiB in size.
+separated by "---", count as one file. The file may be UTF-8 or UTF-16. It may have up to 128 MiB,
+three million keys, list items and comments, and 600,000 roles, users and rooms.
 
 Every role, user and room in the file is set to match the file exactly, including room members.
 Anything that is not in the file is left unchanged, unless --prune deletes it. A user without "sso"
@@ -77,7 +79,7 @@ made. --dry-run makes the same checks, and needs only read permission.`,
 			if err != nil {
 				return err
 			}
-			want, err := control.ParseFile(text)
+			want, err := parseAccessFile(text)
 			if err != nil {
 				return fmt.Errorf("read %s: %w", path, err)
 			}
@@ -97,6 +99,16 @@ made. --dry-run makes the same checks, and needs only read permission.`,
 	c.Flags().BoolVar(&dryRun, "dry-run", false, "check the file and print the changes, without making them")
 	c.Flags().BoolVar(&prune, "prune", false, "delete roles, users and rooms that the file does not name")
 	return c
+}
+
+// parseAccessFile parses a file that a user has written, or refuses it if that would take too much memory.
+func parseAccessFile(text []byte) (control.File, error) {
+	if err := control.CheckFileSize(text); err != nil {
+		return control.File{}, err
+	}
+	// The largest files need over 1 GiB while they are parsed, and by default garbage could double that.
+	defer debug.SetGCPercent(debug.SetGCPercent(20))
+	return control.ParseFile(text)
 }
 
 func (t *target) apply(ctx context.Context, c *cobra.Command, client *control.Client, want control.File,

@@ -16,7 +16,7 @@ import (
 
 // These limits protect against a small file that expands enormously through aliases and merge keys.
 const (
-	maxValues = 20_000_000 // after expanding aliases
+	maxValues = 10_000_000 // after expanding aliases
 	maxMerges = 32         // nesting depth of "<<" merges
 )
 
@@ -24,7 +24,8 @@ const (
 // time for a large mapping, such as one with many users. It keeps mapping keys as written, even if they look like
 // numbers.
 type decoder struct {
-	values int // visited so far; see maxValues
+	values  int // visited so far; see maxValues
+	records int // roles, users and rooms decoded so far; see maxRecords
 }
 
 func (d *decoder) decode(n *yaml.Node, into reflect.Value) (err error) {
@@ -97,7 +98,14 @@ func (d *decoder) decodeList(n *yaml.Node, into reflect.Value) error {
 
 func (d *decoder) decodeMap(n *yaml.Node, into reflect.Value) error {
 	into.Set(reflect.MakeMap(into.Type()))
+	holdsRecords := into.Type().Elem().Kind() == reflect.Struct // the maps within a record hold strings
 	return d.pairs(n, map[string]bool{}, 0 /* depth */, func(key, value *yaml.Node) error {
+		if holdsRecords {
+			if d.records++; d.records > maxRecords {
+				return fmt.Errorf("line %d: the file has more than %d roles, users and rooms, which no cluster can store",
+					key.Line, maxRecords)
+			}
+		}
 		v := reflect.New(into.Type().Elem()).Elem()
 		err := d.decode(value, v)
 		into.SetMapIndex(reflect.ValueOf(key.Value), v)
