@@ -83,7 +83,7 @@ If a backup has more data than the surviving node, restore the backup instead.`,
 	return c
 }
 
-const recoveryPlan = "Nothing was changed. If the other nodes are gone for good, repeat the command with --yes.\n"
+const recoveryPlan = "Nothing was changed. If the other nodes are gone for good, rerun the command with --yes.\n"
 
 const recoveryDone = `
 NODE is now a single-node cluster. Start its daemon, then add nodes. Never start a lost node again

@@ -45,7 +45,7 @@ func newRolePut(t *target, getenv func(string) string) *cobra.Command {
 of "role show --json". A subject cannot begin with a wildcard.
 
 Access is granted to a whole bucket or object store, not to single keys or objects. Only administrators
-can create, edit and delete streams, buckets and object stores.`,
+can create, update and delete streams, buckets and object stores.`,
 		Example: "  membershipd role put trader --publish 'orders.>' --subscribe 'prices.>' --deny orders.admin --bucket " +
 			"limits=read --stream ORDERS=consume --nkey-file admin.nk\n" +
 			"  membershipd role put shop --service shop --subscribe 'shop.>' --object-store images=write --stream " +

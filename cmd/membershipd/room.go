@@ -25,7 +25,7 @@ func newRoomCreate(t *target, getenv func(string) string) *cobra.Command {
 	var req control.RoomCreateRequest
 	c := &cobra.Command{
 		Use: "create NAME --owner USER --subject SUBJECT", Short: "Create a room", Args: exactly(1),
-		Long: "Create a room. Repeating the command succeeds and changes nothing. The same name with another " +
+		Long: "Create a room. Rerunning the command succeeds and changes nothing. The same name with another " +
 			"owner or other subjects is refused.",
 		Example: "  membershipd room create desk --owner alice --subject 'desk.>' --description 'the trading desk' " +
 			"--nkey-file admin.nk",

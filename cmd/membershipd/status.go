@@ -94,7 +94,7 @@ func statusRows(s health.Status, peers map[string]health.Status) []string {
 	names := slices.Sorted(maps.Keys(nodes))
 	var ready int
 	var serves, scrubs bool
-	var rows, waiting, healed, lost, scrub, compared []string
+	var rows, waiting, repaired, lost, scrub, compared []string
 	for _, name := range names {
 		n := nodes[name]
 		serves = serves || n.Ready || n.Serves
@@ -108,9 +108,9 @@ func statusRows(s health.Status, peers map[string]health.Status) []string {
 		}
 		scrubs = scrubs || n.Store.Scrub != health.Scrub{}
 		scrub = append(scrub, name+": "+describeScrub(n.Store))
-		healed = append(healed, prefixed(name, n.Store.Repaired)...)
+		repaired = append(repaired, prefixed(name, n.Store.Repaired)...)
 		compared = slices.Concat(compared, prefixed(name+" DIFFERS", n.Replicas.Differ.First),
-			prefixed(name+" has healed", n.Replicas.Healed.First),
+			prefixed(name+" has resynced", n.Replicas.Healed.First),
 			prefixed(name+" has KEPT messages that its leader lacked", n.Replicas.Kept.First))
 		lost = append(lost, prefixed(name, n.Store.Lost)...)
 		waiting = append(waiting, prefixed(name+" has a damaged store", n.Store.Damaged)...)
@@ -121,11 +121,11 @@ func statusRows(s health.Status, peers map[string]health.Status) []string {
 			rows = append(rows, "\t"+m)
 		}
 	}
-	answer("serves", fmt.Sprintf("%s: %d of %d nodes are ready", yesNo(serves, "yes", "NO"), ready, s.ClusterSize),
-		waiting...)
+	answer("serves", fmt.Sprintf("%s: %d of %s %s ready", yesNo(serves, "yes", "NO"), ready,
+		english.Plural(s.ClusterSize, "node", ""), english.PluralWord(ready, "is", "are")), waiting...)
 	answer("leader", cmp.Or(s.MetaLeader, "NONE"))
-	answer("nodes", fmt.Sprintf("%d of %d answer: %s", len(names), s.ClusterSize, strings.Join(names, ", ")),
-		peerTrouble(s.Peers, peers)...)
+	answer("nodes", fmt.Sprintf("%d of %d %s: %s", len(names), s.ClusterSize,
+		english.PluralWord(len(names), "answers", "answer"), strings.Join(names, ", ")), peerTrouble(s.Peers, peers)...)
 	safe := judgeSafety(s, peers)
 	verdict, details := safe.dataRow(s)
 	answer("data", verdict, details...)
@@ -133,8 +133,8 @@ func statusRows(s health.Status, peers map[string]health.Status) []string {
 	if scrubs { // earlier releases do not
 		answer("scrub", scrub[0], scrub[1:]...)
 	}
-	answer("healed", yesNo(len(healed) > 0, "damaged data was repaired at the last start", "nothing at the last start"),
-		healed...)
+	answer("repaired",
+		yesNo(len(repaired) > 0, "damaged data was repaired at the last start", "nothing at the last start"), repaired...)
 	if len(compared) > 0 {
 		answer("replicas", compared[0], compared[1:]...)
 	}

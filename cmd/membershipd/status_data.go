@@ -133,7 +133,7 @@ func (v safety) dataRow(s health.Status) (verdict string, more []string) {
 	case len(v.Risks) > 0:
 		return "AT RISK: " + strings.Join(v.Risks, "; "), more
 	case !v.AnyNodeCanFail:
-		return "ONE COPY of users and settings: see \"membershipd scale\"", more
+		return "ONE REPLICA of users and settings: see \"membershipd scale\"", more
 	}
 	examined := fmt.Sprintf("%s and %s are current on all their nodes", english.Plural(s.Data.Streams, "stream", ""),
 		english.Plural(s.Data.Consumers, "consumer", ""))

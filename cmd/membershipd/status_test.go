@@ -29,7 +29,7 @@ func TestStatus(t *testing.T) {
 		"serves\tyes: 3 of 3 nodes are ready", "leader\tn2", "nodes\t3 of 3 answer: n1, n2, n3",
 		`data` + "\t" + `replicated: any node can fail; sync is "always"`,
 		"\t9 streams and 2 consumers are current on all their nodes",
-		"space\tuser streams use 5 MiB of 3.0 GiB, counting all replicas", "healed\tnothing at the last start",
+		"space\tuser streams use 5 MiB of 3.0 GiB, counting all replicas", "repaired\tnothing at the last start",
 		"certificates\tvalid until 2027-03-01; first to expire: n2 for clients",
 		"access\tenforced: 3 users, 5 roles, 1 room",
 	}

@@ -68,7 +68,7 @@ func newUserAdd(t *target, getenv func(string) string) *cobra.Command {
 	var store, seedFile, expires string
 	c := &cobra.Command{
 		Use: "add NAME --nkey PUBLIC-KEY --role ROLE", Short: "Add a user", Args: exactly(1),
-		Long: `Add a user. Repeating the command with the same name and key succeeds and
+		Long: `Add a user. Rerunning the command with the same name and key succeeds and
 changes nothing. The same name with another key is refused (use "user rotate").
 
 --store kv adds the user to the running cluster, which needs a quorum.

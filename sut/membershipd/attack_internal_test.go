@@ -63,10 +63,9 @@ func (s *stage) stream(t *testing.T, name string, subjects ...string) {
 
 func (s *stage) role(t *testing.T, r access.Role) {
 	t.Helper()
-	ch, err := s.admin.PutRole(t.Context(), control.RolePutRequest{Role: r})
-	if err != nil {
-		t.Fatal(err)
-	}
+	ch := setUp(t, "the role "+r.Name, func() (control.Change, error) {
+		return s.admin.PutRole(t.Context(), control.RolePutRequest{Role: r})
+	})
 	s.wantEverywhere(t, access.Roles, ch)
 }
 

@@ -6,6 +6,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/dustin/go-humanize/english"
+
 	"github.com/unibus/unibus/sut/membershipd/internal/api"
 	"github.com/unibus/unibus/sut/membershipd/internal/certs"
 	"github.com/unibus/unibus/sut/membershipd/internal/clock"
@@ -66,8 +68,8 @@ func (c Config) checkAddresses() error {
 
 func (c Config) checkCluster() error {
 	if len(c.Routes) == 0 || len(c.Routes) > api.MaxClusterSize {
-		return fmt.Errorf("--routes lists %d nodes: list all nodes of the cluster, including this one, at most %d",
-			len(c.Routes), api.MaxClusterSize)
+		return fmt.Errorf("--routes lists %s: list all nodes of the cluster, including this one, at most %d",
+			english.Plural(len(c.Routes), "node", ""), api.MaxClusterSize)
 	}
 	seen := map[string]bool{}
 	for _, r := range c.Routes {

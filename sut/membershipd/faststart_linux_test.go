@@ -116,6 +116,9 @@ func withOldBlocks(t *testing.T, configure func(*Config)) *inProcess {
 	t.Helper()
 	const window = 100 * time.Millisecond
 	c := newInProcess(t, configure)
+	// Turn the comparison's content scan off, but not the scrub, which has its own copy of the rate. The scan could make
+	// the server read a block just after a test has damaged it. That server would stay frozen until its process ends.
+	c.prepare = func(d *testNode) { d.store.cfg.ScrubRate = 0 }
 	c.startAll()
 	js := NewPatientJetStream(t, c.nodes[0].running.Load().Control)
 	_, err := js.CreateStream(t.Context(), jetstream.StreamConfig{Name: oldStream, Replicas: 3, Duplicates: window,

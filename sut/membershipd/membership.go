@@ -8,6 +8,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/dustin/go-humanize/english"
+
 	"github.com/unibus/unibus/sut/membershipd/health"
 	"github.com/unibus/unibus/sut/membershipd/internal/embedded"
 	"github.com/unibus/unibus/sut/membershipd/internal/failover"
@@ -60,8 +62,8 @@ func (m *membership) findSize(context.Context) error {
 	if err != nil || size == 0 { // nats-server then asks the other nodes, too
 		size = len(m.cfg.Routes)
 		if least := max(minClusterSize, m.cfg.Replicas); size < least {
-			return fmt.Errorf("%w: --routes lists %d nodes: the first start of a node needs all nodes of the cluster, "+
-				"including this one, at least %d", ErrConfig, size, least)
+			return fmt.Errorf("%w: --routes lists %s: the first start of a node needs all nodes of the cluster, "+
+				"including this one, at least %d", ErrConfig, english.Plural(size, "node", ""), least)
 		}
 	}
 	m.size.Store(int64(size))

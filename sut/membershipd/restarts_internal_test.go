@@ -20,7 +20,6 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"github.com/unibus/unibus/sut/membershipd/internal/seam"
-	"github.com/unibus/unibus/sut/store"
 )
 
 var restartSeed = flag.Uint64("restart-seed", 1, "the seed of TestRestartChangesNoData")
@@ -65,13 +64,13 @@ func TestRestartChangesNoData(t *testing.T) {
 	}
 
 	play(func(s *drawnStream) { s.create(); s.draw(50, true) })
-	crash("a kill", c.image(store.Streams), c.image(store.RaftGroups))
+	crash("a kill", c.imagesOfAKill()...)
 	play(func(s *drawnStream) { s.editUnderLoad(); s.draw(10, true) })
-	synced := c.image(store.Streams)
+	afterPowerFailure := c.forgetWritesFromNow()
 	play(func(s *drawnStream) { s.draw(30, false) })
-	crash("a power failure", synced, c.image(store.RaftGroups))
+	crash("a power failure", afterPowerFailure()...)
 	play(func(s *drawnStream) { s.publishOnce(false) })
-	crash("another kill", c.image(store.Streams), c.image(store.RaftGroups))
+	crash("another kill", c.imagesOfAKill()...)
 	play(func(s *drawnStream) { s.publishOnce(true) })
 }
 
@@ -121,14 +120,14 @@ func TestReplayExpiresInTime(t *testing.T) {
 		all = append(all, s)
 		play(s, x.synced)
 	}
-	synced := c.image(store.Streams)
+	afterPowerFailure := c.forgetWritesFromNow()
 	for i, x := range cases {
 		play(all[i], x.lost)
 		all[i].call("PURGE", `{"filter":"none"}`) // the last entry of a log waits for an election
 	}
 	untilTrue(t, "all replicas are at rest", func() bool { return c.atRest(all) })
 	before := c.messagesOf(all, 0)
-	c.restartFrom([]map[string]string{synced, c.image(store.RaftGroups)})
+	c.restartFrom(afterPowerFailure())
 	untilTrue(t, "all replicas have replayed their logs", func() bool { return c.atRest(all) })
 	for i, x := range cases {
 		// On a node that stalls in its replay the server's timer comes first, so one replica is enough.

@@ -4,8 +4,6 @@ import (
 	"testing"
 
 	"github.com/nats-io/nats.go/jetstream"
-
-	"github.com/unibus/unibus/sut/store"
 )
 
 // No message tells an emptied stream how far it has copied its source.
@@ -54,7 +52,7 @@ func TestAnEmptiedStreamCopiesNothingTwice(t *testing.T) {
 	}
 	emptied.call("MSG.DELETE", `{"seq":1,"no_erase":true}`)
 	await("the message is deleted", 0)
-	c.restartFrom([]map[string]string{c.image(store.Streams), c.image(store.RaftGroups)})
+	c.restartFrom(c.imagesOfAKill())
 	await("the stream has its position after a kill", 0)
 
 	connect()

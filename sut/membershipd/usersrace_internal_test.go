@@ -28,18 +28,28 @@ const (
 func (c *inProcess) add(t *testing.T, admin *control.Client, name, role string) nkeys.KeyPair {
 	t.Helper()
 	kp, pub := userKey(t)
-	var ch control.Change
-	untilTrue(t, "a majority confirms the user "+name, func() bool {
-		var err error
-		ch, err = admin.AddUser(t.Context(), control.UserAddRequest{Name: name, Key: pub, Role: role})
-		e, ok := errors.AsType[*control.Error](err)
-		if err != nil && (!ok || e.Code != control.Unknown) {
-			t.Fatalf("add %s: %v", name, err)
-		}
-		return err == nil // the API says that a request without a clear answer can be repeated
+	ch := setUp(t, "the user "+name, func() (control.Change, error) {
+		return admin.AddUser(t.Context(), control.UserAddRequest{Name: name, Key: pub, Role: role})
 	})
 	c.wantEverywhere(t, access.Users, ch)
 	return kp
+}
+
+// setUp makes a change that a test needs, but is not about. On a loaded machine an election can happen at any time.
+// The API then answers that nothing was done or that the outcome is unknown, and asks the caller to repeat the request.
+func setUp(t *testing.T, what string, change func() (control.Change, error)) (ch control.Change) {
+	t.Helper()
+	untilTrue(t, "a majority confirms "+what, func() bool {
+		var err error
+		ch, err = change()
+		e, ok := errors.AsType[*control.Error](err)
+		mayRepeat := ok && (e.Code == control.Unknown || e.Code == control.Unavailable)
+		if err != nil && !mayRepeat {
+			t.Fatalf("set up %s: %v", what, err)
+		}
+		return err == nil
+	})
+	return ch
 }
 
 // wantEverywhere holds that a change is in force where the answer says so, and soon on the nodes

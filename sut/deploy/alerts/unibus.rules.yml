@@ -196,7 +196,7 @@ groups:
         labels:
           severity: critical
         annotations:
-          summary: '{{ $labels.instance }} has a replica that differs from the others, and has not healed it.'
+          summary: '{{ $labels.instance }} has a replica that differs from the others, and has not resynced it.'
           runbook: >-
             "membershipd status" names it, and says what the node waits for. Follow "Replicas differ".
 
@@ -205,7 +205,7 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: '{{ $labels.instance }} has healed a replica that had messages which its leader lacked.'
+          summary: '{{ $labels.instance }} has resynced a replica that had messages which its leader lacked.'
           runbook: >-
             The stream may have lost them. "membershipd status" names their file. Follow "Replicas differ".
 

@@ -185,7 +185,8 @@ func (s Stream) String() string {
 	text := fmt.Sprintf("%d %s (%d to %d), %s", s.Messages, english.PluralWord(int(s.Messages), "message", ""),
 		s.First, s.Last, english.Plural(len(s.Consumers), "consumer", ""))
 	if s.Expired > 0 {
-		text += fmt.Sprintf("; %d of the messages have expired and will not be restored", s.Expired)
+		text += fmt.Sprintf("; %d of the messages %s expired and will not be restored", s.Expired,
+			english.PluralWord(int(s.Expired), "has", "have"))
 	}
 	if s.Messages < s.state.Messages {
 		text += fmt.Sprintf("; it had %d more when its copy began", s.state.Messages-s.Messages)
@@ -291,7 +292,8 @@ func (b *File) read(ctx context.Context, known checked) error {
 	for i, s := range b.Streams {
 		saved, counted := m.Messages[s.Name]
 		if counted && saved != s.Messages {
-			return fmt.Errorf("stream %s has %d messages, but %d were saved", s.Name, s.Messages, saved)
+			return fmt.Errorf("stream %s has %s, but %s saved", s.Name, english.Plural(int(s.Messages), "message", ""),
+				english.Plural(int(saved), "was", "were"))
 		}
 		b.Streams[i].counted = counted
 		b.Streams[i].digest = found[streamsDir+s.Name+metaPart] + found[streamsDir+s.Name+dataPart]

@@ -93,7 +93,7 @@ func (c config) cycle(find func(name string) (config, bool)) error {
 					queue = append(queue, next)
 				}
 			} else if at.Mirror != nil || o.Filter == "" || at.overlapsSubject(o.Filter) {
-				return fmt.Errorf("stream %s copies stream %s, which nats-server takes for a cycle: change or delete "+
+				return fmt.Errorf("stream %s mirrors or sources stream %s, which nats-server takes for a cycle: change or delete "+
 					"one of them first", at.Name, o.Name)
 			}
 		}

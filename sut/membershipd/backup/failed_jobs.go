@@ -4,6 +4,7 @@ import (
 	"context"
 	"slices"
 
+	"github.com/dustin/go-humanize/english"
 	"github.com/nats-io/nats-server/v2/server"
 )
 
@@ -43,8 +44,8 @@ func (c *streamContents) findFailedJobs(ctx context.Context) error {
 		allFound := consumer.NumRedelivered > 0 && len(consumer.failedJobs) >= consumer.NumRedelivered
 		if more := ambiguous[consumer]; len(more) > 0 && !allFound {
 			consumer.failedJobs = slices.Sorted(slices.Values(append(consumer.failedJobs, more...)))
-			c.note("%d messages may stay after their last ack: they may be failed jobs of consumer %s",
-				len(more), consumer.Name)
+			c.note("%s may stay after the last ack: %s of consumer %s", english.Plural(len(more), "message", ""),
+				english.PluralWord(len(more), "it may be a failed job", "they may be failed jobs"), consumer.Name)
 		}
 		// A replica of an interest stream that has caught up removes all messages below the consumers' ack floors,
 		// which would include the failed jobs.

@@ -95,7 +95,7 @@ func TestRerunOfACommittedMoveRepeatsOnlyDeletions(t *testing.T) {
 		sure(0, sure(a.Stream(ctx, "S")).DeleteMsg(ctx, 5))
 		moved, err := m.Run(ctx)
 		kept := slices.Contains(b.sequences("S"), 5)
-		noted := strings.Contains(fmt.Sprint(moved.Notes), "stream S: 1 messages were removed")
+		noted := strings.Contains(fmt.Sprint(moved.Notes), "stream S: 1 message was removed")
 		if kept != restarted || errors.Is(err, errLeadersDiffer) != restarted || noted == restarted {
 			t.Errorf("restarted: %t; the target has %v; got %q and %v", restarted, b.sequences("S"), moved.Notes, err)
 		}
@@ -136,7 +136,7 @@ func TestRerunOfAFinishedMoveReportsDeletions(t *testing.T) {
 		t.Errorf("without a deletion: %q", notes)
 	}
 	sure(0, sure(a.Stream(ctx, "S")).DeleteMsg(ctx, 5))
-	if notes := sure(m.Run(ctx)).Notes; !strings.Contains(fmt.Sprint(notes), "keeps 1 messages that are gone") {
+	if notes := sure(m.Run(ctx)).Notes; !strings.Contains(fmt.Sprint(notes), "keeps 1 message that the source has lost") {
 		t.Errorf("after a deletion: %q", notes)
 	}
 }

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/dustin/go-humanize/english"
 	"github.com/nats-io/nats-server/v2/server"
 	"github.com/nats-io/nats.go"
 
@@ -157,8 +158,9 @@ func (r *moveRun) classify(t *transfer, transfers []*transfer) error {
 		return errNotAtTarget
 	// The target's stream may be the moved one, if a client has since overwritten the stamp at the source.
 	case t.atTarget.inStage(fence.Serving):
-		return fmt.Errorf("the target has a stream of this name, with %d messages that may exist nowhere else: "+
-			"back it up and delete it there, or leave it out with --skip", t.atTarget.State.Messages)
+		return fmt.Errorf("the target has a stream of this name, with %s that may exist nowhere else: "+
+			"back it up and delete it there, or leave it out with --skip",
+			english.Plural(int(t.atTarget.State.Messages), "message", ""))
 	case t.atTarget != nil && t.atTarget.fenceLifted:
 		return errTargetFenceLifted
 	case t.atTarget.inStage(fence.Left) && !r.Replace:
@@ -265,7 +267,7 @@ func (r *moveRun) checkOrigins(ctx context.Context, t *transfer) error {
 			return err
 		}
 		if !s.inStage(fence.Left) {
-			return fmt.Errorf("it copies stream %s, which stays: move both", o.Name)
+			return fmt.Errorf("it mirrors or sources stream %s, which stays: move both", o.Name)
 		}
 	}
 	return nil
@@ -358,7 +360,8 @@ func (r *moveRun) noteDifferences(_ context.Context, t *transfer) error {
 	localOrigins := len(c.origins())
 	hasExternalOrigin := localOrigins < len(c.Sources) || (localOrigins == 0 && c.Mirror != nil)
 	if hasExternalOrigin {
-		r.note("stream %s: copies another account or domain, which the target must be able to reach", c.Name)
+		r.note("stream %s: mirrors or sources a stream in another account or domain, which the target must be able to reach",
+			c.Name)
 	}
 	if c.Retention != "limits" {
 		r.note("stream %s: no longer detects duplicates of messages that it has removed after their ack", c.Name)

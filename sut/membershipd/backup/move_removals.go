@@ -8,6 +8,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/dustin/go-humanize/english"
 	"github.com/nats-io/nats-server/v2/server"
 
 	"github.com/unibus/unibus/sut/membershipd/control"
@@ -58,7 +59,7 @@ func (r *moveRun) carryRemovals(ctx context.Context, t *transfer) error {
 			return errStillRemoving
 		}
 		if err := r.removeAtTarget(ctx, t, source); err != nil {
-			return fmt.Errorf("repeat the source's deletions at the target: %w", err)
+			return fmt.Errorf("apply the source's deletions at the target: %w", err)
 		}
 		t.compared = source.State
 	}
@@ -96,7 +97,7 @@ func (r *moveRun) removeAtTarget(ctx context.Context, t *transfer, source *strea
 		return errLeadersDiffer
 	}
 	if t.removed += uint64(removals.count); removals.count > 0 {
-		r.reportStep(t.name(), fmt.Sprintf("repeats %d removals at the target", removals.count))
+		r.reportStep(t.name(), fmt.Sprintf("applies %s at the target", english.Plural(removals.count, "removal", "")))
 	}
 	return removals.apply(ctx, r.To)
 }

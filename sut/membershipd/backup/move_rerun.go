@@ -4,6 +4,8 @@ import (
 	"context"
 	"fmt"
 
+	"github.com/dustin/go-humanize/english"
+
 	"github.com/unibus/unibus/sut/membershipd/internal/fence"
 )
 
@@ -25,9 +27,10 @@ func (r *moveRun) checkKilledCopy(ctx context.Context, t *transfer) error {
 	if err != nil || removals.unexplained == 0 {
 		return err
 	}
-	return fmt.Errorf("the copy of an earlier run has %d messages that are missing at the source, whose leader may "+
+	return fmt.Errorf("the copy of an earlier run has %s missing at the source, whose leader may "+
 		"have changed or restarted since: unless clients have deleted them, back that copy up at the target; then "+
-		"--undo deletes it, and you can move the stream again", removals.unexplained)
+		"--undo deletes it, and you can move the stream again",
+		english.Plural(removals.unexplained, "message that is", "messages that are"))
 }
 
 // noteMissingAtSource adds a note if a stream that has already moved has messages that are gone at the source. The run
@@ -41,8 +44,8 @@ func (r *moveRun) noteMissingAtSource(ctx context.Context, t *transfer) error {
 	if err != nil { // that is no reason to keep other streams from moving
 		r.note("stream %s: was not compared with the source: %s", t.name(), reason(err))
 	} else if n := removals.count + removals.unexplained; n > 0 {
-		r.note("stream %s: keeps %d messages that are gone at the source, which has lost or deleted them since the move",
-			t.name(), n)
+		r.note("stream %s: keeps %s that the source has lost or deleted since the move",
+			t.name(), english.Plural(n, "message", ""))
 	}
 	return ctx.Err()
 }

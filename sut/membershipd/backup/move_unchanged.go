@@ -9,6 +9,7 @@ import (
 	"reflect"
 	"slices"
 
+	"github.com/dustin/go-humanize/english"
 	"github.com/nats-io/nats-server/v2/server"
 
 	"github.com/unibus/unibus/sut/membershipd/control"
@@ -62,8 +63,8 @@ func (r *moveRun) checkLateChanges(ctx context.Context, t *transfer) error {
 	consumers, err := r.checkSettingsUnchanged(ctx, t, current)
 	for _, old := range t.consumers {
 		if c := consumers[old.Name]; c != nil && c.NumAckPending < old.NumAckPending {
-			t.notes = append(t.notes, fmt.Sprintf("consumer %s/%s: gets acknowledged messages again: %d acks came "+
-				"after --ack-wait", t.name(), c.Name, old.NumAckPending-c.NumAckPending))
+			t.notes = append(t.notes, fmt.Sprintf("consumer %s/%s: gets acknowledged messages again: %s came "+
+				"after --ack-wait", t.name(), c.Name, english.Plural(old.NumAckPending-c.NumAckPending, "ack", "")))
 		}
 	}
 	return err

@@ -7,6 +7,8 @@ import (
 	"maps"
 	"slices"
 
+	"github.com/dustin/go-humanize/english"
+
 	"github.com/unibus/unibus/sut/membershipd/control"
 )
 
@@ -174,7 +176,8 @@ func (m *accessMerge) warnings(path string) []string {
 		warnings = append(warnings, "not restored: "+s.Text)
 	}
 	if len(steps) > maxDifferences {
-		warnings = append(warnings, fmt.Sprintf("not restored: %d more changes", len(steps)-maxDifferences))
+		warnings = append(warnings, fmt.Sprintf("not restored: %s",
+			english.Plural(len(steps)-maxDifferences, "more change", "")))
 	}
 	extract := fmt.Sprintf("tar -xf %s %s", path, accessPart)
 	if isEncrypted(path) {

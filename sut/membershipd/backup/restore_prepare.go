@@ -10,6 +10,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/dustin/go-humanize/english"
 	"github.com/nats-io/nats-server/v2/server"
 
 	"github.com/unibus/unibus/sut/membershipd/internal/fence"
@@ -33,8 +34,8 @@ func (r *restoration) prepareUpload(ctx context.Context, s Stream, batch []Strea
 		return s, nil, err
 	}
 	if s.mirroredUpTo > s.Last {
-		contents.note("continues at sequence %d, because its saved mirror has %d later messages", s.mirroredUpTo+1,
-			s.mirroredUpTo-s.Last)
+		contents.note("continues at sequence %d, because its saved mirror has %s", s.mirroredUpTo+1,
+			english.Plural(int(s.mirroredUpTo-s.Last), "later message", ""))
 		if s, err = s.continuedAfter(s.mirroredUpTo); err != nil {
 			return s, nil, err
 		}

@@ -14,6 +14,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/dustin/go-humanize/english"
 	"github.com/nats-io/nats-server/v2/server"
 	"github.com/nats-io/nats.go/jetstream"
 
@@ -238,8 +239,8 @@ func (s saving) stream(ctx context.Context, name string, ownConsumers bool, know
 func checkNothingSkipped(copied Stream) error {
 	replacesMessages := copied.config.MaxMsgsPer > 0 || copied.config.AllowRollup
 	if replacesMessages && copied.Messages < copied.state.Messages {
-		return fmt.Errorf("its leader has skipped %d messages that were replaced during the copy: upgrade that node",
-			copied.state.Messages-copied.Messages)
+		return fmt.Errorf("its leader has skipped %s replaced during the copy: upgrade that node",
+			english.Plural(int(copied.state.Messages-copied.Messages), "message that was", "messages that were"))
 	}
 	return nil
 }

@@ -12,6 +12,7 @@ import (
 	"path/filepath"
 	"time"
 
+	"github.com/dustin/go-humanize/english"
 	"github.com/nats-io/nats-server/v2/server"
 	"github.com/nats-io/nats.go"
 
@@ -32,8 +33,8 @@ func (b *File) Try(ctx context.Context, progress Progress) error {
 	var short error
 	for _, s := range b.Streams {
 		if s.Messages < s.state.Messages && !s.counted && !s.config.removesMessages() {
-			short = errors.Join(short, fmt.Errorf("stream %s: the copy has %d of its %d messages, and no limit of "+
-				"the stream removes any", s.Name, s.Messages, s.state.Messages))
+			short = errors.Join(short, fmt.Errorf("stream %s: the copy has %d of its %s, and no limit of "+
+				"the stream removes any", s.Name, s.Messages, english.Plural(int(s.state.Messages), "message", "")))
 		}
 	}
 	return errors.Join(short, try(ctx, b.Streams, progress))
@@ -157,8 +158,9 @@ func (s Stream) trySlice(ctx context.Context, t trial, rest *slicer, consumers i
 		return err
 	}
 	if got := info.State; got.Msgs != messages || got.LastSeq != s.Last || got.Consumers < consumers {
-		return fmt.Errorf("restored %d messages up to %d and %d consumers, instead of %d up to %d and %d", got.Msgs,
-			got.LastSeq, got.Consumers, messages, s.Last, consumers)
+		return fmt.Errorf("restored %s up to %d and %s, instead of %d up to %d and %d",
+			english.Plural(int(got.Msgs), "message", ""),
+			got.LastSeq, english.Plural(got.Consumers, "consumer", ""), messages, s.Last, consumers)
 	}
 	return nil
 }

@@ -11,6 +11,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/dustin/go-humanize/english"
 	"github.com/nats-io/nats-server/v2/server"
 )
 
@@ -221,12 +222,12 @@ func (a *comparison) compareConsumers() (err error) {
 		case got.Delivered.Stream < want.Delivered.Stream:
 			problem = fmt.Sprintf("is at %d instead of %d", got.Delivered.Stream, want.Delivered.Stream)
 		case got.NumAckPending < counts.unacknowledged:
-			problem = fmt.Sprintf("would skip %d messages", counts.unacknowledged-got.NumAckPending)
+			problem = fmt.Sprintf("would skip %s", english.Plural(counts.unacknowledged-got.NumAckPending, "message", ""))
 		case got.NumRedelivered < counts.failed && want.config.MaxDeliver != 1:
-			problem = fmt.Sprintf("keeps %d of its %d failed jobs", got.NumRedelivered, counts.failed)
+			problem = fmt.Sprintf("keeps %d of its %s", got.NumRedelivered, english.Plural(counts.failed, "failed job", ""))
 		// A last_per_subject consumer leaves out replaced messages, which counts.undelivered includes.
 		case int(got.NumPending) < counts.undelivered && want.config.DeliverPolicy != server.DeliverLastPerSubject:
-			problem = fmt.Sprintf("sees %d of its %d messages", got.NumPending, counts.undelivered)
+			problem = fmt.Sprintf("sees %d of its %s", got.NumPending, english.Plural(counts.undelivered, "message", ""))
 		default:
 			continue
 		}

@@ -4,6 +4,8 @@ import (
 	"strconv"
 	"strings"
 	"time"
+
+	"github.com/dustin/go-humanize/english"
 )
 
 const (
@@ -82,7 +84,7 @@ func (j *Judgement) judgeData(f Facts) {
 	for _, l := range []List{j.Data.Behind, j.Data.Leaderless} {
 		j.Reasons = append(j.Reasons, l.First...)
 		if more := l.Count - len(l.First); more > 0 {
-			j.refuse("and %d more streams and consumers", more)
+			j.refuse("and %s", english.Plural(more, "more stream or consumer", "more streams and consumers"))
 		}
 	}
 }

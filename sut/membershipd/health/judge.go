@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"strings"
 	"time"
+
+	"github.com/dustin/go-humanize/english"
 )
 
 // Ages up to which an observation counts. A node must report a lost quorum within 5 s. The limits
@@ -212,10 +214,11 @@ func (j *Judgement) judgeMeta(f Facts) {
 	case !m.IsLeader && !fresh(m.age(m.Leader), SeenLimit):
 		j.refuse("the meta leader %s %s", m.Leader, lastHeard(m.age(m.Leader)))
 	case !m.Current:
-		j.refuse("this node's copy of the meta group is %d entries behind", m.Lag)
+		j.refuse("this node's replica of the meta group is %s behind", english.Plural(int(m.Lag), "entry", "entries"))
 	}
 	if m.Exists && m.Size != f.ClusterSize {
-		j.refuse("the meta group has %d members, and %d are configured", m.Size, f.ClusterSize)
+		j.refuse("the meta group has %s, and %s configured", english.Plural(m.Size, "member", ""),
+			english.Plural(f.ClusterSize, "is", "are"))
 	}
 	if m.excludes() {
 		j.refuse(noMember)
@@ -321,10 +324,11 @@ func (j *Judgement) judgePosture(f Facts) {
 		why = append(why, fmt.Sprintf("R%d: each bucket depends on single nodes", least))
 	}
 	if behind > 0 && least > 0 {
-		why = append(why, fmt.Sprintf("%d streams with replicas that are behind", behind))
+		why = append(why, fmt.Sprintf("%s with replicas that are behind", english.Plural(behind, "stream", "")))
 	}
 	if f.Losses > 0 {
-		why = append(why, fmt.Sprintf("%d streams lost messages, see \"store\" in the status", f.Losses))
+		why = append(why, fmt.Sprintf("%s lost messages, see \"store\" in the status",
+			english.Plural(f.Losses, "stream", "")))
 	}
 	j.Posture = Posture{State: PostureOK, Why: strings.Join(why, "; "), Sync: f.Sync, Replicas: f.WantReplicas,
 		Enforce: f.Enforce, ACL: f.Enforce}
@@ -339,7 +343,7 @@ func (b BucketFacts) problem(f Facts) string {
 		return why
 	}
 	if b.Replicas < f.WantReplicas {
-		return fmt.Sprintf("has %d of %d replicas", b.Replicas, f.WantReplicas)
+		return fmt.Sprintf("has %d of %s", b.Replicas, english.Plural(f.WantReplicas, "replica", ""))
 	}
 	return ""
 }
@@ -373,9 +377,10 @@ func (b BucketFacts) outage(f Facts) string {
 	case !g.IsLeader && !fresh(g.age(g.Leader), SeenLimit):
 		return fmt.Sprintf("its leader %s %s", g.Leader, lastHeard(g.age(g.Leader)))
 	case g.Size != b.Replicas:
-		return fmt.Sprintf("its group has %d members, and %d are configured", g.Size, b.Replicas)
+		return fmt.Sprintf("its group has %s, and %s configured", english.Plural(g.Size, "member", ""),
+			english.Plural(b.Replicas, "is", "are"))
 	case !g.Current:
-		return fmt.Sprintf("this node's replica is not current (%d entries behind)", g.Lag)
+		return fmt.Sprintf("this node's replica is not current (%s behind)", english.Plural(int(g.Lag), "entry", "entries"))
 	}
 	return ""
 }

@@ -130,7 +130,7 @@ func TestJudge(t *testing.T) {
 			facts:   with(good(), func(f *health.Facts) { f.Peers[0].Connected = false })},
 		{name: "an election", have: 3, reasons: []string{"no meta leader"},
 			facts: with(good(), func(f *health.Facts) { f.Meta.Leader = "" })},
-		{name: "the meta group is behind", have: 3, reasons: []string{"copy of the meta group is 7 entries behind"},
+		{name: "the meta group is behind", have: 3, reasons: []string{"replica of the meta group is 7 entries behind"},
 			facts: with(good(), func(f *health.Facts) { f.Meta.Current, f.Meta.Lag = false, 7 })},
 		{name: "a meta group with a member too many", have: 3,
 			reasons: []string{"the meta group has 4 members, and 3 are configured"},

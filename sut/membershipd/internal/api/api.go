@@ -19,6 +19,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/dustin/go-humanize/english"
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/micro"
 	"github.com/nats-io/nuid"
@@ -631,8 +632,8 @@ func (a *Server) scale(ctx context.Context, who caller, data []byte) (any, error
 		return nil, err
 	}
 	if size := a.size(); !slices.Contains([]int{1, 3, 5}, req.Replicas) || req.Replicas > size {
-		return nil, control.Errorf(control.Invalid, "%d replicas: want 1, 3 or 5, and at most the %d nodes of the "+
-			"cluster", req.Replicas, size)
+		return nil, control.Errorf(control.Invalid, "%s: want 1, 3 or 5, and at most the %s of the "+
+			"cluster", english.Plural(req.Replicas, "replica", ""), english.Plural(size, "node", ""))
 	}
 	m, err := a.read(ctx, control.SettingReplicas)
 	if err != nil {

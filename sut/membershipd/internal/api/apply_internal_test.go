@@ -85,7 +85,7 @@ func TestApplyRefusesBeforeItWrites(t *testing.T) {
 		{file: "users: {" + admin + "}\nrooms: {desk: {owner: ann, subjects: [d]}}", prune: true, refusal: "owns rooms"},
 		{file: "users: {" + admin + "}\nrooms: {desk: {owner: rosa, subjects: [d], members: {ann: member}}}",
 			prune: true, refusal: "member of the room"},
-		{file: "users: {" + admin + ", " + ann + "}", prune: true, refusal: "have the role"},
+		{file: "users: {" + admin + ", " + ann + "}", prune: true, refusal: "1 user has the role"},
 		{file: "roles: {a: {}, b: {}}", refusal: "would be full"},
 		{file: "users: {ann: {nkey: K2, role: guest}, bob: {nkey: K1, role: guest}}"},
 		{file: "users: {" + admin + "}", prune: true},

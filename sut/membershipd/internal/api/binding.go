@@ -3,6 +3,8 @@ package api
 import (
 	"context"
 
+	"github.com/dustin/go-humanize/english"
+
 	"github.com/unibus/unibus/sut/membershipd/access"
 	"github.com/unibus/unibus/sut/membershipd/control"
 )
@@ -60,7 +62,8 @@ func planBinding(user string, generation uint64, to access.Binding) plan {
 // bindingsRead keeps an answer, and so an export or a backup, from showing a bound user as unbound.
 func (a *Server) bindingsRead() error {
 	if n := len(a.users.Index().UnreadBindings()); n > 0 {
-		return control.Errorf(control.Unavailable, "this node has not read the bindings of %d users yet; try again", n)
+		return control.Errorf(control.Unavailable, "this node has not read the bindings of %s yet; try again",
+			english.Plural(n, "user", ""))
 	}
 	return nil
 }

@@ -330,7 +330,7 @@ func (a *Server) writeFailed(b access.Bucket, err error) error {
 		return control.Errorf(control.Unavailable, "the %s have no leader", b)
 	case errors.Is(err, context.DeadlineExceeded):
 		return control.Errorf(control.Unknown, "no majority confirmed the change within %s; it may still take "+
-			"effect. Repeating the request is safe", requestTimeout)
+			"effect. Retrying the request is safe", requestTimeout)
 	}
 	return control.Errorf(control.Unknown, "the change was not confirmed: %v", err)
 }

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/dustin/go-humanize/english"
 	"github.com/nats-io/nats-server/v2/server"
 	"github.com/nats-io/nats.go"
 
@@ -77,8 +78,8 @@ func removable(s health.Snapshot, name string) (up bool, err error) {
 		return false, control.Errorf(control.NotFound, "%s is no member of the cluster: %s", name,
 			strings.Join(members, ", "))
 	case len(members) <= minMembers:
-		return false, control.Errorf(control.Conflict, "with %d nodes left, the cluster stops when one fails: start "+
-			"another node first", len(members)-1)
+		return false, control.Errorf(control.Conflict, "with %s left, the cluster stops when one fails: start "+
+			"another node first", english.Plural(len(members)-1, "node", ""))
 	}
 	up = name == s.Facts.Node || slices.ContainsFunc(s.Peers, func(p health.Peer) bool {
 		return p.Name == name && p.Current
@@ -88,7 +89,7 @@ func removable(s health.Snapshot, name string) (up bool, err error) {
 		others--
 	}
 	if others < (len(members)-1)/2+1 {
-		return up, control.Errorf(control.Conflict, "without %s only %d of %d nodes run: start the others first", name,
+		return up, control.Errorf(control.Conflict, "without %s only %d of %d nodes would run: start the others first", name,
 			others, len(members)-1)
 	}
 	return up, nil

@@ -187,8 +187,8 @@ func (a *admission) checkDownstreamMsgSize(account string, origin *server.Stream
 		hasLowerLimit := c.MaxMsgSize > 0 && c.MaxMsgSize < origin.MaxMsgSize
 		if c.Name != origin.Name && hasLowerLimit &&
 			(readsOrigin(c.Mirror) || slices.ContainsFunc(c.Sources, readsOrigin)) {
-			return fmt.Errorf("the stream %s copies this one and would not start again; first raise its max_msg_size "+
-				"from %d to %d", c.Name, c.MaxMsgSize, origin.MaxMsgSize)
+			return fmt.Errorf("the stream %s mirrors or sources this one and would not start again; first raise its "+
+				"max_msg_size from %d to %d", c.Name, c.MaxMsgSize, origin.MaxMsgSize)
 		}
 	}
 	return nil

@@ -55,7 +55,7 @@ func (m *assignmentMonitor) resetIfStranded(ctx context.Context, a seam.Asset) {
 		log.Warn("cannot reset an in-memory replica yet; will retry", "error", err)
 	case done:
 		m.workarounds.Count(workaround.ResetMemoryReplica)
-		log.Error("the last copy of a stream or consumer in memory is LOST: the other members have restarted",
+		log.Error("the last replica of a stream or consumer in memory is LOST: the other members have restarted",
 			"last_index", status.LastIndex, "committed", status.Commit)
 	}
 }

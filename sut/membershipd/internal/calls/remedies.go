@@ -175,7 +175,7 @@ func workingConfig(a seam.Assignment, reports []replicaReport, runsHere bool) (*
 			return &config, nil                                      //nolint:nilerr // this configuration resolves a.Err
 		}
 	}
-	return nil, fmt.Errorf("%d of %d replicas responded, and agree on no previous configuration: %w", len(reports),
+	return nil, fmt.Errorf("%d of %d replicas responded, without agreement on a previous configuration: %w", len(reports),
 		len(a.Peers), a.Err)
 }
 

@@ -8,6 +8,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/dustin/go-humanize/english"
 	"github.com/nats-io/nats-server/v2/server"
 	"github.com/nats-io/nats.go"
 
@@ -197,7 +198,8 @@ func (r receivedRestore) awaitReplicas() error {
 		} else if stillCopying == 0 || time.Since(majorityMissingAt) > followerGrace {
 			return 0, nil
 		}
-		return progress, fmt.Errorf("only %d of %d replicas have copied the backup", caughtUp, replicas)
+		return progress, fmt.Errorf("only %d of %d replicas %s copied the backup", caughtUp, replicas,
+			english.PluralWord(caughtUp, "has", "have"))
 	})
 }
 

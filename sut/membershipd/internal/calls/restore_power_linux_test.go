@@ -78,17 +78,29 @@ func TestARestoreSyncsRarelyAndSurvivesAPowerFailure(t *testing.T) {
 
 			c.restartOn(crashed)
 			c.holds(name, msgs, 2*msgs)
-			c.everywhere(name, "has the consumers at its end", func(m seam.Machine) bool {
-				positioned := 0
-				for consumer := range m.Store().Consumers() {
-					if state, err := consumer.State(); err == nil && state.Delivered.Stream == 2*msgs {
-						positioned++
+			// The response promises the consumers' state on a majority. A slower follower may learn of the consumers from a
+			// meta snapshot, which lacks that state; see awaitReplicas.
+			c.until("a majority of the replicas has the consumers at the stream's end", func() bool {
+				complete, replicas := 0, 1
+				for _, srv := range c.servers {
+					if m, ok := seam.FindStream(srv, "BUS", name); ok && consumersAt(m, 2*msgs) == consumers {
+						complete, replicas = complete+1, m.Config().Replicas
 					}
 				}
-				return positioned == consumers
+				return complete > replicas/2
 			})
 		})
 	}
+}
+
+// consumersAt counts the consumers of a replica that have delivered up to seq.
+func consumersAt(replica seam.Machine, seq uint64) (n int) {
+	for consumer := range replica.Store().Consumers() {
+		if state, err := consumer.State(); err == nil && state.Delivered.Stream == seq {
+			n++
+		}
+	}
+	return n
 }
 
 // afterPowerFailure returns directories with what the disks would keep if the power failed now.

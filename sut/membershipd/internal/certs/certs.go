@@ -306,7 +306,7 @@ func readAuthorities(path string) ([]*x509.Certificate, *x509.CertPool, error) {
 	pool := x509.NewCertPool()
 	for _, c := range all {
 		if !c.IsCA {
-			return nil, nil, fmt.Errorf("%s: %q is not a certificate authority", path, c.Subject.CommonName)
+			return nil, nil, fmt.Errorf("%s: %q is not a CA certificate", path, c.Subject.CommonName)
 		}
 		pool.AddCert(c)
 	}

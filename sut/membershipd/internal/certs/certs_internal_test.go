@@ -152,7 +152,7 @@ func TestCertificatesThatAreRefused(t *testing.T) {
 		"a leaf for an authority": {func(c testNode) {
 			l.put(c.ClusterTLSCA,
 				l.issue(l.routes, pki.Request{}).Cert)
-		}, "is not a certificate authority"},
+		}, "is not a CA certificate"},
 		"the same authority for both": {func(c testNode) { l.put(c.TLSCA, pki.Bundle(l.clients, l.routes)) },
 			"routes need their own CA"},
 		"an expired one": {func(c testNode) { l.client(c, pki.Request{Lifetime: -time.Hour}) }, "expired"},

@@ -88,7 +88,7 @@ func (b *barrier) runRound(ctx context.Context, t target, calls []edit) {
 			c.Proceed()
 			continue
 		}
-		b.Log.Warn("an edit is refused", "account", t.Account, "stream", t.Stream, "error", err)
+		b.Log.Warn("a configuration update is refused", "account", t.Account, "stream", t.Stream, "error", err)
 		apiErr := *server.NewJSClusterNotAvailError()
 		apiErr.Description = fmt.Sprintf("cannot make this change safely: %v; nothing has changed, try again", err)
 		c.Refuse(&apiErr)
@@ -209,7 +209,8 @@ func (r *round) ask(ctx context.Context, nodes []string, s step, index uint64) [
 			resp, err := sysreq.JSON[response](ctx, r.SysConn, subject(node), req)
 			// Having no responders is expected of a node that has stopped or runs an earlier version.
 			if err != nil && !errors.Is(err, nats.ErrNoResponders) {
-				r.Log.Warn("a node misses a step of an edit", "stream", r.Stream, "peer", node, "step", s, "error", err)
+				r.Log.Warn("a node misses a step of a configuration update", "stream", r.Stream, "peer", node, "step", s,
+					"error", err)
 			}
 			answers[i] = answer{response: resp, node: node, err: err}
 		})

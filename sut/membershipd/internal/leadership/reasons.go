@@ -69,7 +69,7 @@ var reasonTable = [numReasons]struct {
 	Probation: {name: "probation", moves: movesRoutinely, withholds: []effect{noLeading, noDirectGets, noDeliveries},
 		why: "the replica may be outdated"},
 	MissedConfigUpdate: {name: "missed-edit", moves: movesRoutinely,
-		why: "the replica has missed an edit, and begins a probation"},
+		why: "the replica has missed a configuration update, and begins a probation"},
 	ProbationOver: {name: "probation-over", moves: movesRoutinely,
 		why: "a consumer has no leader after its probation"},
 	// Fence, ReplicaDiffers and Outvoted each withhold one function from a replica that differs; Resyncing covers its

@@ -12,6 +12,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/dustin/go-humanize/english"
 	"github.com/nats-io/nats-server/v2/server"
 	"github.com/nats-io/nats.go"
 
@@ -94,7 +95,7 @@ func (l *Leaver) leave(ctx context.Context) (resp control.NodeRemoveResponse, er
 	}
 	left, err := l.streams()
 	if err != nil || left > 0 {
-		resp.Waits = fmt.Sprintf("the other nodes copy %d streams of %s", left, l.node)
+		resp.Waits = fmt.Sprintf("the other nodes copy %s of %s", english.Plural(left, "stream", ""), l.node)
 		return resp, err
 	}
 	body, err := json.Marshal(map[string]time.Time{"removed": time.Now().UTC()})

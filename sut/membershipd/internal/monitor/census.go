@@ -103,7 +103,7 @@ func (c *Census) Fresh() health.Data {
 // Run looks until ctx ends.
 func (c *Census) Run(ctx context.Context) error {
 	if err := seam.CheckLayout(); err != nil {
-		return fmt.Errorf("examine the streams: %w", err)
+		return fmt.Errorf("check the streams: %w", err)
 	}
 	var js *seam.JetStream // it remembers the list of assets
 	wasWhole := false

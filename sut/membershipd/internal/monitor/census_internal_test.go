@@ -145,7 +145,7 @@ func TestCensusWithADeadNode(t *testing.T) {
 	w.assets, w.up["n2"], w.replica = w.assets[:2], false, in(member{leaderless: true})
 	look(1)
 	d = look(600)
-	want := []string{"stream BUS/FAR: its only node n2 is down", "stream BUS/PAIR: 1 of its 2 nodes are down: n2"}
+	want := []string{"stream BUS/FAR: its only node n2 is down", "stream BUS/PAIR: 1 of its 2 nodes is down: n2"}
 	if !slices.Equal(d.NoQuorum.First, want) || d.Behind.Count+d.Leaderless.Count > 0 {
 		t.Errorf("without n2: %+v", d)
 	}
@@ -162,7 +162,7 @@ func TestCensusCountsVotesAndBoundsItsLists(t *testing.T) {
 	}
 	w.replica = in(member{voters: three[:1]}) // scaled up, and the new replicas are not filled yet
 	if d := look(0); d.OnlyHereCount != 3000 || d.Unreplicated.Count != 3000 || len(d.OnlyHere) != 20 ||
-		d.Unreplicated.First[0] != "stream BUS/S0: 1 of 3 replicas are filled" {
+		d.Unreplicated.First[0] != "stream BUS/S0: 1 of 3 replicas is filled" {
 		t.Errorf("%+v", d)
 	}
 }

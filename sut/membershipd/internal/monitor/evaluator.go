@@ -88,12 +88,12 @@ func (e *Evaluator) report(before, after *health.Snapshot) {
 func (e *Evaluator) View() health.Snapshot {
 	s := e.latest.Load()
 	if s == nil {
-		return health.Snapshot{Judgement: health.Judgement{Reasons: []string{"starting: no judgement yet"}}}
+		return health.Snapshot{Judgement: health.Judgement{Reasons: []string{"starting: no health check yet"}}}
 	}
 	out := *s
 	if age := time.Since(s.At); age > health.StaleLimit {
 		out.Ready, out.Serves, out.Data.Examined = false, false, false
-		out.Reasons = append([]string{fmt.Sprintf("stale: the last judgement is %s old",
+		out.Reasons = append([]string{fmt.Sprintf("stale: the last health check is %s old",
 			age.Round(100*time.Millisecond))}, out.Reasons...)
 	}
 	return out

@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+
+	"github.com/dustin/go-humanize/english"
 )
 
 // placement lists the nodes to which a stream or consumer is assigned, and which of them are down.
@@ -29,13 +31,14 @@ func (p *placement) describeOutage() string {
 	if len(p.nodes) == 1 {
 		return "its only node " + p.nodes[0] + " is down"
 	}
-	return fmt.Sprintf("%d of its %d nodes are down: %s", len(p.down), len(p.nodes), joinSorted(p.down))
+	return fmt.Sprintf("%d of its %d nodes %s down: %s", len(p.down), len(p.nodes),
+		english.PluralWord(len(p.down), "is", "are"), joinSorted(p.down))
 }
 
 // describeReplication describes how many of the assigned replicas are voters.
 func (p *placement) describeReplication(voters int) string {
 	if voters < len(p.nodes) {
-		return fmt.Sprintf("%d of %d replicas are filled", voters, len(p.nodes))
+		return fmt.Sprintf("%d of %d replicas %s filled", voters, len(p.nodes), english.PluralWord(voters, "is", "are"))
 	}
 	return fmt.Sprintf("R%d on %s", voters, joinSorted(p.nodes))
 }

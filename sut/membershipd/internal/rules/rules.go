@@ -8,6 +8,8 @@ import (
 	"fmt"
 	"strings"
 
+	"github.com/dustin/go-humanize/english"
+
 	"github.com/unibus/unibus/sut/membershipd/access"
 )
 
@@ -104,7 +106,8 @@ func (r Rules) checkAdminRemains(old, next access.User) error {
 // their leaf nodes would be refused.
 func (r Rules) CheckPutRole(name string) error {
 	if old, _ := r.Index.Role(name); old.Builtin && old.Users > 0 {
-		return r.refuse(conflict, "%d users have the built-in role %q: choose another name", old.Users, name)
+		return r.refuse(conflict, "%s the built-in role %q: choose another name",
+			english.Plural(old.Users, "user has", "users have"), name)
 	}
 	return nil
 }
@@ -115,7 +118,7 @@ func (r Rules) CheckDeleteRole(name string) error {
 	case role.Builtin:
 		return r.refuse(invalid, "the role %q is built in", name)
 	case role.Users > 0:
-		return r.refuse(conflict, "%d users have the role %q", role.Users, name)
+		return r.refuse(conflict, "%s the role %q", english.Plural(role.Users, "user has", "users have"), name)
 	}
 	return nil
 }

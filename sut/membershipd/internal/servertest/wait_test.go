@@ -30,7 +30,7 @@ func TestNoTestHasAPatienceOfItsOwn(t *testing.T) {
 	rules := map[string]*regexp.Regexp{
 		"has a default timeout of nats.go; use package servertest": regexp.MustCompile(
 			`\b(nats\.Connect\(|jetstream\.New\(|\w+\.(Flush|JetStream|AckSync)\(\))`),
-		"has its own limit; use servertest.Patience, or name the time in which nothing may happen": regexp.MustCompile(
+		"has its own limit; use servertest.WaitTimeout, or name the time in which nothing may happen": regexp.MustCompile(
 			`(Timeout|MaxWait|AckWait|NextMsg|Request|RequestMsg|ReadyForConnections|case <-time\.After)` +
 				`\((.*, )?[\d* ]*time\.(Millisecond|Second|Minute)\)`),
 	}

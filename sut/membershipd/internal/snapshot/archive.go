@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/dustin/go-humanize/english"
 	"github.com/klauspost/compress/s2"
 	"github.com/nats-io/nats-server/v2/server"
 	"github.com/nats-io/nats-server/v2/server/archive"
@@ -55,7 +56,8 @@ func writeEntries(w *archive.Writer, view seam.View, consumers []server.Snapshot
 		return err
 	}
 	if written != state.Msgs {
-		return fmt.Errorf("the stream's state has %d messages, but its store has %d", state.Msgs, written)
+		return fmt.Errorf("the stream's state has %s, but its store has %d", english.Plural(int(state.Msgs), "message", ""),
+			written)
 	}
 	return writeEntry(w, store.Message{}) // the end marker
 }

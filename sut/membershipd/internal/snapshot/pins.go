@@ -12,6 +12,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/dustin/go-humanize/english"
 	"github.com/nats-io/nuid"
 
 	"github.com/unibus/unibus/sut/base/durable"
@@ -162,8 +163,8 @@ func (p *pins) readMessages(visit func(store.Message) error) error {
 		}
 		if found < block.Msgs {
 			p.provokeRepair(block)
-			return fmt.Errorf("block %d is damaged: only %d of its %d messages have a correct checksum",
-				block.Number, found, block.Msgs)
+			return fmt.Errorf("block %d is damaged: the checksum is correct for only %d of its %s",
+				block.Number, found, english.Plural(int(block.Msgs), "message", ""))
 		}
 	}
 	return nil

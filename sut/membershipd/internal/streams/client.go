@@ -12,6 +12,7 @@ import (
 	"strconv"
 	"time"
 
+	"github.com/dustin/go-humanize/english"
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 )
@@ -195,7 +196,8 @@ func page[T any](ctx context.Context, a Client, subject string, items func(listP
 		part := items(p)
 		all = append(all, part...)
 		if len(p.Missing) > 0 {
-			return all, fmt.Errorf("%d of %d are missing, such as %s", len(p.Missing), p.Total, p.Missing[0])
+			return all, fmt.Errorf("%d of %d %s missing, such as %s", len(p.Missing), p.Total,
+				english.PluralWord(len(p.Missing), "is", "are"), p.Missing[0])
 		}
 		if len(part) == 0 || len(all) >= p.Total {
 			return all, nil

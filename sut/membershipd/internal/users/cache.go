@@ -464,7 +464,7 @@ func (p *Cache) caller(key string) (name, control string, err error) {
 var ErrNotLoaded = errors.New("this node has not read all users yet")
 
 // errStale is an ErrNotLoaded, because another node may know better in this case too.
-var errStale = fmt.Errorf("%w: its copy is older than --auth-max-staleness", ErrNotLoaded)
+var errStale = fmt.Errorf("%w: its cache is older than --auth-max-staleness", ErrNotLoaded)
 
 func (p *Cache) rightsOf(key string, l access.Login) rights {
 	return rights{key: key, name: l.Name, role: l.Role, fingerprint: l.Fingerprint, site: l.Site,
