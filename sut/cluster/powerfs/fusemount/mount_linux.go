@@ -51,6 +51,9 @@ func New(fs *powerfs.FS, dir string, o Options) (*Mount, error) {
 		dirs: map[uint64][]powerfs.Entry{}, cacheDirs: o.CacheDirs}
 	s, err := fuse.NewServer(r, dir, &fuse.MountOptions{
 		AllowOther: o.Shared, Options: []string{"default_permissions"}, FsName: host.FSName, Name: "powerfs",
+		// A kill cannot interrupt an asynchronous read. If the disk held one back, its page would stay locked, and a
+		// thread that writes to that page would keep the killed process from exiting.
+		SyncRead:    true,
 		MaxWrite:    1 << 20,
 		DirectMount: os.Geteuid() == 0, DisableXAttrs: true, DisableReadDirPlus: true, Logger: log.New(o.Log, "", 0),
 	})

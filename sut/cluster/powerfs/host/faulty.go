@@ -62,6 +62,8 @@ func (n Faulty) FailPower(ctx context.Context, node cluster.Node, loss cluster.P
 		return cluster.Dropped{}, ErrNoDisk
 	}
 	d, err := n.Disk.Cut(ctx, loss, func(ctx context.Context) error {
+		ctx, cancel := context.WithTimeout(ctx, killBound)
+		defer cancel()
 		if err := node.Signal(ctx, syscall.SIGKILL); err != nil {
 			return err
 		}

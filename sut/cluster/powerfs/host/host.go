@@ -65,9 +65,10 @@ const (
 	mountBound = 20 * time.Second // for a mount on a loaded machine
 	callBound  = 30 * time.Second // for callers without a deadline
 	exitBound  = 10 * time.Second
-	maxLine    = 64 << 20 // a record of a power failure names every file and operation
-	keepLines  = 16       // responses that wait for their reader
-	keepErrors = 2000     // bytes of the server's error output that errors contain
+	killBound  = 2 * time.Minute // for a killed node to exit, which a busy container engine notices late
+	maxLine    = 64 << 20        // a record of a power failure names every file and operation
+	keepLines  = 16              // responses that wait for their reader
+	keepErrors = 2000            // bytes of the server's error output that errors contain
 )
 
 // Options of a file system.
