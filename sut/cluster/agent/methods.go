@@ -65,6 +65,8 @@ type Process struct {
 	PID       int    `json:"pid"`
 	StartTime uint64 `json:"start_time"` // clock ticks since boot: changes with every restart
 	Comm      string `json:"comm"`
+
+	Usage cluster.ProcessUsage `json:"usage"`
 }
 
 // Counters are what the kernel has counted for a process since its start.
@@ -104,6 +106,9 @@ const (
 	// ActionReset answers every TCP packet with RST, to the sender: open connections break, and new
 	// ones are refused.
 	ActionReset Action = "reset"
+	// ActionRefuse aborts the node's TCP connections with all other hosts, and refuses new ones. It
+	// needs both directions, and takes neither peers nor ports.
+	ActionRefuse Action = "refuse"
 	// ActionHalfOpen drops the packets of the TCP connections that are open when the fault begins.
 	// No end gets a reset, and new connections work.
 	ActionHalfOpen Action = "half-open"

@@ -123,15 +123,18 @@ func (n *node) Endpoints() cluster.Endpoints {
 	return e
 }
 
+// reapWait is how long State waits for a process that seems dead, before it looks again.
+const reapWait = 20 * time.Millisecond
+
 // State asks the kernel.
-func (n *node) State(context.Context) (cluster.State, error) {
+func (n *node) State(ctx context.Context) (cluster.State, error) {
 	n.mu.Lock()
 	l := n.last
 	n.mu.Unlock()
 	if l == nil {
 		return cluster.State{ExitCode: -1}, nil
 	}
-	if l.running() {
+	for l.running() {
 		p, err := processState(l.cmd.Process.Pid)
 		if err == nil && !p.zombie {
 			return cluster.State{Running: true, Paused: p.paused, PID: l.cmd.Process.Pid, StartTime: p.start,
@@ -140,7 +143,14 @@ func (n *node) State(context.Context) (cluster.State, error) {
 		if err != nil && !gone(err) && l.running() {
 			return cluster.State{}, fmt.Errorf("look at %s: %w", n.id, err)
 		}
-		<-l.done // a dead process is reaped at once
+		// A dead process is reaped at once. If it is not, the system's answer was wrong, and waiting would never end.
+		select {
+		case <-l.done:
+		case <-time.After(reapWait):
+			if err := ctx.Err(); err != nil {
+				return cluster.State{}, fmt.Errorf("look at %s: %w", n.id, err)
+			}
+		}
 	}
 	return cluster.State{Started: l.started, ExitCode: l.ended().Code}, nil
 }

@@ -6,6 +6,8 @@ import (
 	"syscall"
 
 	"github.com/prometheus/procfs"
+
+	"github.com/unibus/unibus/sut/cluster"
 )
 
 // attributes put the daemon into a process group of its own, out of reach of the terminal's Ctrl-C.
@@ -35,6 +37,15 @@ func processState(pid int) (procState, error) {
 	l := procState{start: s.Starttime, paused: s.State == "T", zombie: dead(s)}
 	l.stopped, err = allStopped(pid)
 	return l, err
+}
+
+func processUsage(pid int) (cluster.ProcessUsage, error) {
+	p, err := procfs.NewProc(pid)
+	if err != nil {
+		return cluster.ProcessUsage{}, err
+	}
+	s, err := p.Stat()
+	return cluster.ProcessUsage{Memory: s.ResidentMemory(), Threads: s.NumThreads}, err
 }
 
 func dead(s procfs.ProcStat) bool { return s.State == "Z" || s.State == "X" }

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/unibus/unibus/sut/base/proc"
+	"github.com/unibus/unibus/sut/cluster"
 )
 
 // attributes put the daemon into a process group of its own. It survives a killed harness until
@@ -47,4 +48,9 @@ func processState(pid int) (procState, error) {
 	}
 	paused := state[0] == 'T'
 	return procState{start: uint64(t.Unix()), paused: paused, stopped: paused, zombie: state[0] == 'Z'}, nil
+}
+
+// processUsage is needed only on Linux, because the harness detects no shortage of memory elsewhere.
+func processUsage(int) (cluster.ProcessUsage, error) {
+	return cluster.ProcessUsage{}, errors.ErrUnsupported
 }

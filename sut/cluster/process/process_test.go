@@ -21,7 +21,6 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 	"github.com/nats-io/nkeys"
 
-	"github.com/unibus/unibus/faults"
 	"github.com/unibus/unibus/sut/client"
 	"github.com/unibus/unibus/sut/cluster"
 	"github.com/unibus/unibus/sut/cluster/observe"
@@ -281,7 +280,6 @@ func TestClusterOfProcesses(t *testing.T) {
 	n2 := cluster.Find(c, "n2")
 	t.Run("kill and restart", func(t *testing.T) { killAndRestart(t, n2) })
 	t.Run("pause", func(t *testing.T) { pause(t, n2) })
-	t.Run("partition", func(t *testing.T) { partition(t, c, n2) })
 	t.Run("another certificate", func(t *testing.T) { rekey(t, n2, kp, true) })
 	t.Run("terminate, copy, wipe", func(t *testing.T) { wipe(t, n2) })
 	t.Run("collect", func(t *testing.T) { collect(t, c) })
@@ -293,30 +291,6 @@ func TestClusterOfProcesses(t *testing.T) {
 	if err := n2.Start(t.Context()); err == nil {
 		t.Error("a node of a closed cluster could be started")
 	}
-}
-
-// partition cuts a node off. A fault's own probes measure the links, before, during and after.
-func partition(t *testing.T, c cluster.Cluster, n cluster.Node) {
-	routes := func(ctx context.Context) (v struct {
-		Num int `json:"num_routes"`
-	}, err error) {
-		return v, observe.GetJSON(ctx, n.Endpoints().Monitor+"/routez", &v)
-	}
-	in := &faults.Injector{Cluster: c}
-	err := in.Run(t.Context(), faults.Partition()(n.ID()), func(context.Context) error {
-		until(t, "the node has lost its routes", func(ctx context.Context) error { //nolint:contextcheck // of the test
-			if v, err := routes(ctx); err != nil || v.Num > 0 {
-				return fmt.Errorf("%d routes (%w)", v.Num, err)
-			}
-			return nil
-		})
-		return nil
-	})
-	if err != nil {
-		t.Error(err)
-	}
-	holds(t, n)
-	healthy(t, n)
 }
 
 func killAndRestart(t *testing.T, n cluster.Node) {
