@@ -1,7 +1,10 @@
 package repository_test
 
 import (
+	"go/parser"
+	"go/token"
 	"io/fs"
+	"path"
 	"regexp"
 	"slices"
 	"strings"
@@ -65,6 +68,61 @@ func TestTopLevelFoldersImportDownwards(t *testing.T) {
 			}
 		}
 	}
+}
+
+// testsMayAlsoImport lists what the tests of a top-level folder may import in addition to [mayImport].
+var testsMayAlsoImport = map[string][]string{
+	"docker":  {"faults", "reports/history"}, // the backend is tested with a real fault
+	"reports": {"faults"},                    // the tables that name faults are compared with the faults' definitions
+}
+
+// The test parses the files instead of asking the go command, so that it covers all build tags and platforms.
+func TestTestFilesImportDownwards(t *testing.T) {
+	for folder, lower := range mayImport {
+		allowed := slices.Concat([]string{folder}, lower, testsMayAlsoImport[folder])
+		for _, file := range testFiles(t, folder) {
+			for _, imported := range moduleImports(t, file) {
+				if !within(imported, allowed) {
+					t.Errorf("%s imports %s, but the tests of %s may import only %q", file, imported, folder, allowed)
+				}
+			}
+		}
+	}
+}
+
+// testFiles returns the test files of a top-level folder. For ".", it returns only those of the root package.
+func testFiles(t *testing.T, folder string) (files []string) {
+	t.Helper()
+	err := fs.WalkDir(checkout, folder, func(name string, entry fs.DirEntry, err error) error {
+		switch {
+		case err != nil:
+			return err
+		case entry.IsDir() && (entry.Name() == "testdata" || topFolder(name) != folder):
+			return fs.SkipDir
+		case strings.HasSuffix(name, "_test.go"):
+			files = append(files, name)
+		}
+		return nil
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	return files
+}
+
+// moduleImports returns the packages of this module that a Go file imports, relative to the module's root.
+func moduleImports(t *testing.T, file string) (imports []string) {
+	t.Helper()
+	parsed, err := parser.ParseFile(token.NewFileSet(), path.Join(root, file), nil, parser.ImportsOnly)
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, spec := range parsed.Imports {
+		if relative, ours := strings.CutPrefix(strings.Trim(spec.Path.Value, `"`)+"/", module); ours {
+			imports = append(imports, path.Clean(relative))
+		}
+	}
+	return imports
 }
 
 // maxImportable limits the number of packages that other modules can import.

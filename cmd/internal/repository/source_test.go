@@ -2,11 +2,13 @@ package repository_test
 
 import (
 	"io/fs"
+	"os"
 	"path/filepath"
 	"strings"
 	"testing"
 
 	"github.com/unibus/unibus"
+	"github.com/unibus/unibus/sut/cluster/program"
 )
 
 // TestSourceIsComplete: chaos contains every file of itself and of the programs that it builds, and no secrets.
@@ -37,5 +39,55 @@ func TestSourceIsComplete(t *testing.T) {
 	})
 	if err != nil {
 		t.Error(err)
+	}
+}
+
+// TestVersionFollowsTheSources: a proof is about a binary, so a commit that changes no source of
+// the daemon must not change the version that is linked into it.
+func TestVersionFollowsTheSources(t *testing.T) {
+	clone := t.TempDir()
+	if err := os.CopyFS(clone, unibus.Source); err != nil {
+		t.Fatal(err)
+	}
+	version := func() string {
+		t.Helper()
+		v, err := program.SourceVersion(os.DirFS(clone))
+		if err != nil {
+			t.Fatal(err)
+		}
+		return v
+	}
+	change := func(name string) {
+		t.Helper()
+		f, err := os.OpenFile(filepath.Join(clone, name), os.O_APPEND|os.O_CREATE|os.O_WRONLY, 0o644)
+		if err == nil {
+			_, err = f.WriteString("\n// changed\n")
+		}
+		if err != nil || f.Close() != nil {
+			t.Fatal(err)
+		}
+	}
+	before := version()
+	for _, name := range []string{"README.md", "sut/deploy/cluster/nodes.env", "cmd/membershipd/main_test.go",
+		"cmd/chaos/main.go", "reports/render/html.go"} {
+		change(name)
+		if got := version(); got != before {
+			t.Errorf("a change of %s changes the version from %s to %s", name, before, got)
+		}
+	}
+	change("cmd/membershipd/main.go")
+	if got := version(); got == before || strings.HasSuffix(got, "-dirty") {
+		t.Errorf("a changed daemon has the version %s, as before", got)
+	}
+}
+
+// A daemon that chaos builds from its embedded source must have the version of one that is built in a clone.
+func TestContainedSourceHasTheSameVersion(t *testing.T) {
+	want, err := program.SourceVersion(checkout)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if got, err := program.SourceVersion(unibus.Source); got != want {
+		t.Errorf("the embedded source has the version %s, want %s (%v)", got, want, err)
 	}
 }

@@ -2,15 +2,14 @@ package sources
 
 import (
 	"errors"
+	"io/fs"
 	"os"
 	"os/exec"
-	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
 	"testing/fstest"
 
-	"github.com/unibus/unibus"
 	servers "github.com/unibus/unibus/sut/internal/pins"
 )
 
@@ -61,12 +60,12 @@ func TestPatternsHaveWhatGoCompiles(t *testing.T) {
 	}
 }
 
-// A chaos contains the go.mod and go.sum with which it was built.
-func TestContainedSourceHasTheSameVersion(t *testing.T) {
-	contained := t.TempDir()
-	want, errVersion := Version(os.DirFS(root))
+// A chaos binary embeds the go.mod and go.sum with which it was built, and those have a pin merged in.
+func TestMergedPinKeepsTheVersion(t *testing.T) {
+	checkout := os.DirFS(root)
+	want, errVersion := Version(checkout)
 	all, err := servers.All(root)
-	if err := errors.Join(errVersion, err, os.CopyFS(contained, unibus.Source)); err != nil {
+	if err := errors.Join(errVersion, err); err != nil {
 		t.Fatal(err)
 	}
 	for _, pin := range all {
@@ -74,14 +73,18 @@ func TestContainedSourceHasTheSameVersion(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		for _, name := range []string{"go.mod", "go.sum"} {
-			text, err := os.ReadFile(filepath.Join(merged, name))
-			if err := errors.Join(err, os.WriteFile(filepath.Join(contained, name), text, 0o600)); err != nil {
-				t.Fatal(err)
-			}
-		}
-		if got, err := Version(os.DirFS(contained)); got != want {
+		if got, err := Version(withModFiles{checkout, os.DirFS(merged)}); got != want {
 			t.Errorf("with nats-server %s the version is %s, want %s (%v)", pin.Version, got, want, err)
 		}
 	}
+}
+
+// withModFiles is a source tree whose go.mod and go.sum come from modFiles.
+type withModFiles struct{ tree, modFiles fs.FS }
+
+func (w withModFiles) Open(name string) (fs.File, error) {
+	if name == "go.mod" || name == "go.sum" {
+		return w.modFiles.Open(name)
+	}
+	return w.tree.Open(name)
 }

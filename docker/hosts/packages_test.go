@@ -1,5 +1,4 @@
-// Package packages_test installs the packages that goreleaser makes on Debian hosts.
-package packages_test
+package hosts_test
 
 import (
 	"context"
@@ -30,6 +29,7 @@ EOF
 install -o unibus -g unibus -m 0400 /dev/stdin /etc/unibus/secrets/cluster.pass <<<'only for this test'
 `
 
+// TestDebianPackages installs the packages that goreleaser makes on Debian hosts.
 func TestDebianPackages(t *testing.T) {
 	dist := os.Getenv(distEnv)
 	if dist == "" {

@@ -1,6 +1,6 @@
 //go:build long
 
-package packages_test
+package ecosystem_test
 
 import (
 	"context"
@@ -16,7 +16,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/unibus/unibus/docker"
 	"github.com/unibus/unibus/sut/cluster"
 	"github.com/unibus/unibus/sut/cluster/launch"
 	"github.com/unibus/unibus/sut/cluster/program"
@@ -38,8 +37,8 @@ func TestContainerGuide(t *testing.T) {
 	if _, err := exec.LookPath("docker"); err != nil || runtime.GOOS != "linux" {
 		t.Skip("needs Linux and the docker command")
 	}
-	if err := docker.Available(t.Context()); err != nil {
-		t.Skip(err)
+	if out, err := exec.CommandContext(t.Context(), "docker", "version").CombinedOutput(); err != nil {
+		t.Skipf("the Docker engine does not answer: %v: %s", err, out)
 	}
 	nats, err := guide.NATSCommand()
 	if errors.Is(err, guide.ErrNoModule) {
@@ -52,7 +51,7 @@ func TestContainerGuide(t *testing.T) {
 	// The page's Docker objects and host ports are replaced, so that the test cannot touch those of a reader.
 	name := "guide-" + strings.ToLower(rand.Text()[:8])
 	prefixes := freePortPrefixes(t, 2)
-	page, err := guide.Read("../../../docs/container.md")
+	page, err := guide.Read("../../docs/container.md")
 	must(t, err)
 	page, err = page.Replace("demo", name,
 		"127.0.0.1:422", "127.0.0.1:"+prefixes[0], "127.0.0.1:808", "127.0.0.1:"+prefixes[1])
@@ -65,7 +64,7 @@ func TestContainerGuide(t *testing.T) {
 
 	clone := t.TempDir()
 	for _, file := range []string{"Dockerfile", "rootfs.sh"} {
-		content, err := os.ReadFile(file)
+		content, err := os.ReadFile(filepath.Join("../deploy/packages", file))
 		must(t, err)
 		must(t, os.MkdirAll(filepath.Join(clone, "sut/deploy/packages"), 0o755))
 		must(t, os.WriteFile(filepath.Join(clone, "sut/deploy/packages", file), content, 0o755))
