@@ -6,9 +6,10 @@ import (
 	"log"
 	"time"
 
+	"github.com/nats-io/nkeys"
+
 	"github.com/unibus/unibus/faults"
 	"github.com/unibus/unibus/reports/history"
-	"github.com/unibus/unibus/scenarios/workload"
 	"github.com/unibus/unibus/sut/cluster"
 	"github.com/unibus/unibus/sut/cluster/observe"
 	"github.com/unibus/unibus/sut/cluster/process"
@@ -22,12 +23,13 @@ func Example() {
 	defer cancel()
 	server, err := program.Resolve(ctx, "nats-server@"+program.LatestServer, program.Options{})
 	check(err)
-	admin, err := workload.NewIdentity()
+	admin, err := nkeys.CreateUser()
+	check(err)
+	adminKey, err := admin.PublicKey()
 	check(err)
 	backend := process.New(process.Options{}) // package docker has the backend for containers
 	defer backend.Close()                     //nolint:errcheck // only an example
-	c, err := backend.NewCluster(ctx, cluster.Spec{RunID: "example", Name: "kill", Build: server,
-		AdminKey: admin.Public()})
+	c, err := backend.NewCluster(ctx, cluster.Spec{RunID: "example", Name: "kill", Build: server, AdminKey: adminKey})
 	check(err)
 	defer c.Close(ctx) //nolint:errcheck // only an example
 	for _, n := range c.Nodes() {

@@ -15,6 +15,7 @@ import (
 	"github.com/prometheus/procfs"
 	"golang.org/x/sys/unix"
 
+	"github.com/unibus/unibus/sut/cluster"
 	"github.com/unibus/unibus/sut/cluster/agent"
 )
 
@@ -79,8 +80,8 @@ func (p processes) find() (agent.Process, error) {
 		if err != nil || dead(s) || !p.isDaemon(one, s.Comm) { // an error means that the process has ended
 			continue
 		}
-		found = append(found,
-			agent.Process{Running: true, Paused: paused(s), PID: s.PID, StartTime: s.Starttime, Comm: s.Comm})
+		found = append(found, agent.Process{Running: true, Paused: paused(s), PID: s.PID, StartTime: s.Starttime,
+			Comm: s.Comm, Usage: cluster.ProcessUsage{Memory: s.ResidentMemory(), Threads: s.NumThreads}})
 	}
 	switch len(found) {
 	case 0:

@@ -47,6 +47,10 @@ func checkScope(f agent.NetworkFault) error {
 		return agent.BadRequest("network fault %q covers neither incoming nor outgoing packets", f.ID)
 	case len(f.Peers) > maxPeers || len(f.OwnPorts) > maxPorts || len(f.PeerPorts) > maxPorts:
 		return agent.BadRequest("network fault %q has more than %d peers or %d ports", f.ID, maxPeers, maxPorts)
+	case f.Action == agent.ActionRefuse:
+		if !f.In || !f.Out || len(f.Peers)+len(f.OwnPorts)+len(f.PeerPorts) > 0 {
+			return agent.BadRequest("network fault %q: refuse needs both directions, and no peers or ports", f.ID)
+		}
 	case len(f.Peers) == 0 && (len(f.OwnPorts) == 0) == (len(f.PeerPorts) == 0):
 		return agent.BadRequest("network fault %q needs peers, or ports of one end", f.ID)
 	}
@@ -71,7 +75,7 @@ func checkAction(f agent.NetworkFault) error {
 			return agent.BadRequest(
 				"network fault %q: half-open needs peers, both directions and a probe port, and no other ports", f.ID)
 		}
-	case agent.ActionDrop, agent.ActionReset:
+	case agent.ActionDrop, agent.ActionReset, agent.ActionRefuse:
 	default:
 		return agent.BadRequest("network fault %q: unknown action %q", f.ID, f.Action)
 	}

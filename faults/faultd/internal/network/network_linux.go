@@ -82,7 +82,7 @@ func (n *Faults) inject(p agent.NetworkFault, peers []netip.Addr) (*fault, error
 		f.shaper, err = newShaper(sc.queue, p.Impairment)
 	case agent.ActionHalfOpen:
 		f.probes, sc.conns, err = openConnections(peers, p.ProbePort)
-	case agent.ActionDrop, agent.ActionReset:
+	case agent.ActionDrop, agent.ActionReset, agent.ActionRefuse:
 	}
 	if err != nil {
 		return nil, err
@@ -91,6 +91,11 @@ func (n *Faults) inject(p agent.NetworkFault, peers []netip.Addr) (*fault, error
 	if err != nil {
 		_, rerr := f.release()
 		return nil, errors.Join(err, rerr)
+	}
+	if p.Action == agent.ActionRefuse { // only now, so that no client can reconnect
+		if err := abortConnections(); err != nil {
+			return nil, errors.Join(err, n.end(f))
+		}
 	}
 	return f, nil
 }

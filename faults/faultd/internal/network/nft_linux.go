@@ -67,6 +67,8 @@ func (s *scope) keys() (nftables.SetDatatype, [][]byte) {
 			keys = append(keys, c.key())
 		}
 		return nftables.MustConcatSetType(nftables.TypeIPAddr, nftables.TypeInetService, nftables.TypeInetService), keys
+	case s.Action == agent.ActionRefuse:
+		return nftables.TypeInetProto, [][]byte{{unix.IPPROTO_TCP}}
 	case len(s.peers) > 0:
 		for _, p := range s.peers {
 			keys = append(keys, p.AsSlice())
@@ -171,6 +173,9 @@ func (t *table) matches(d direction, s *nftables.Set) [][]expr.Any {
 	switch {
 	case t.Action == agent.ActionHalfOpen:
 		return [][]expr.Any{append(isTCP(), peer, port(unix.NFT_REG32_01, own), port(unix.NFT_REG32_02, theirs), lookup)}
+	case t.Action == agent.ActionRefuse:
+		protocol := &expr.Meta{Key: expr.MetaKeyL4PROTO, Register: unix.NFT_REG32_00}
+		return [][]expr.Any{append(toRefuse(d), protocol, lookup)}
 	case len(t.peers) == 0 && len(t.OwnPorts) > 0:
 		return [][]expr.Any{{port(unix.NFT_REG32_00, own), lookup}}
 	case len(t.peers) == 0:
@@ -208,7 +213,7 @@ func (t *table) act(d direction) []expr.Any {
 			}, do...)
 		}
 		return do
-	case agent.ActionReset: // except for RST packets: the kernel's own answers must pass
+	case agent.ActionReset, agent.ActionRefuse: // except for RST packets: the kernel's own answers must pass
 		return append(isTCP(),
 			&expr.Payload{DestRegister: unix.NFT_REG32_00, Base: expr.PayloadBaseTransportHeader, Offset: offsetTCPFlags,
 				Len: 1},
