@@ -39,6 +39,7 @@ const (
 	tTraffic  = "traffic"
 
 	tInventory = "inventory"
+	tPull      = "pull"
 	tOpPart    = "op-part"
 )
 
@@ -393,6 +394,8 @@ func (h *History) decode(d *decoder, line []byte, reasons map[string]string) err
 		return push(d, &h.Traffic, body)
 	case tInventory:
 		return push(d, &h.Inventories, body)
+	case tPull:
+		return push(d, &h.Pulls, body)
 	}
 	return fmt.Errorf("unknown record type %q", t)
 }

@@ -309,12 +309,13 @@ type History struct {
 	Traffic    []*Traffic `json:",omitempty"`
 
 	Inventories []Inventory `json:",omitempty"` // records up to 0.5.0 have none
+	Pulls       []Pull      `json:",omitempty"` // records up to 0.8.0 have none
 }
 
 // Empty reports whether nothing was recorded.
 func (h *History) Empty() bool {
 	return len(h.Ops)+len(h.Items)+len(h.Drains)+len(h.Deliveries)+
-		len(h.Health)+len(h.Replicas)+len(h.Conns)+len(h.Events)+len(h.Traffic)+len(h.Inventories) == 0
+		len(h.Health)+len(h.Replicas)+len(h.Conns)+len(h.Events)+len(h.Traffic)+len(h.Inventories)+len(h.Pulls) == 0
 }
 
 // Mark returns the time of the mark with that name.

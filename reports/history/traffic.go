@@ -131,7 +131,8 @@ type Traffic struct {
 	Payload uint64   `json:"payload,omitempty"` // the digest of the payload alone, if that differs
 	Values  []string `json:"values,omitempty"`  // the unique values of requests that it carries
 
-	// Properties of a publish, as in [Op]. Bytes is 0 for a message that only ends a batch.
+	// Properties of a publish, as in [Op]. In histories before rules revision 18, Bytes is 0 for a message that only ends
+	// an atomic batch, and every message of a batch is Conditional.
 	Bytes  int    `json:"bytes,omitempty"`
 	TTL    int64  `json:"ttl,omitempty"`
 	Rollup string `json:"rollup,omitempty"`
@@ -146,7 +147,7 @@ type Traffic struct {
 	Outcome     Outcome `json:"outcome,omitempty"`
 	Reply       bool    `json:"reply,omitempty"`       // the message asks for an answer
 	Duplicate   bool    `json:"duplicate,omitempty"`   // the publish ack reported a duplicate
-	Conditional bool    `json:"conditional,omitempty"` // it expects a last sequence, or is part of a batch
+	Conditional bool    `json:"conditional,omitempty"` // it, or its atomic batch, expects a last sequence
 
 	By    string `json:"by,omitempty"`
 	Fault string `json:"fault,omitempty"` // the fault that dropped the message or its response

@@ -27,6 +27,7 @@ type Consumer struct {
 	Stream          *Stream
 	name            string
 	OnlyTestReaders bool // only test clients read from the consumer
+	ReadByCopy      bool // a mirror or source reads from the consumer, and the history lacks its acks
 	Configs         timeline[consumerConfig]
 	State           *history.ConsumerState // as the server reported it at WaitedUntil; nil if it did not exist
 	WaitedUntil     int64                  // the time at which the clients gave up waiting for messages
@@ -75,10 +76,12 @@ func (s *Stream) consumer(name string) *Consumer {
 		return c
 	}
 	readOnlyByTestClients := s.Read
+	readByCopy := s.isCopiedThrough(name)
 	c := &Consumer{
 		Stream:          s,
 		name:            name,
-		OnlyTestReaders: slices.Contains(readOnlyByTestClients, name),
+		OnlyTestReaders: slices.Contains(readOnlyByTestClients, name) && !readByCopy,
+		ReadByCopy:      readByCopy,
 		State:           stateOf(s.Final, name),
 		WaitedUntil:     s.Final.At,
 		responses:       map[*Entry]response{},

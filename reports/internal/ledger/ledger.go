@@ -107,7 +107,10 @@ func New(h *history.History) *Ledger {
 	}
 	changes := mergeChanges(history.Changes(h), byApp)
 	for _, s := range l.Streams {
-		s.buildTimelines(without(changes, func(c history.Change) bool { return !s.IsTargetOf(c) }))
+		s.buildTimeline(without(changes, func(c history.Change) bool { return !s.IsTargetOf(c) }))
+	}
+	for _, s := range l.Streams { // a second pass, because a consumer depends on the timelines of other streams
+		s.findConsumers()
 	}
 	return l
 }
@@ -130,9 +133,8 @@ func mergeChanges(a, b []history.Change) []history.Change {
 	return all
 }
 
-// buildTimelines indexes the stream's changes, and builds the configuration timelines of the stream
-// and its consumers.
-func (s *Stream) buildTimelines(changes []history.Change) {
+// buildTimeline indexes the stream's changes, and builds the timeline of its configurations.
+func (s *Stream) buildTimeline(changes []history.Change) {
 	s.purges = purgeIndex{}
 	s.consumerChanges = map[string][]history.Change{}
 	s.Consumers = map[string]*Consumer{}
@@ -157,7 +159,10 @@ func (s *Stream) buildTimelines(changes []history.Change) {
 			s.Configs.replace(s.effectSpan(c), parseStream(c.After))
 		}
 	}
-	// s.consumer creates each Consumer and its timeline on first use.
+}
+
+// findConsumers creates the stream's consumers and their timelines.
+func (s *Stream) findConsumers() {
 	readOnlyByTestClients := s.Read
 	for _, name := range readOnlyByTestClients {
 		s.consumer(name)

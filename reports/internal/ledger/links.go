@@ -42,7 +42,34 @@ func originKey(src semantics.Source) string { return history.OriginKey(src.Name,
 
 // matches reports whether a source copies the same messages as the link.
 func (l *Link) matches(src semantics.Source) bool {
-	return originKey(l.Source) == originKey(src) && l.Filter == src.Filter && slices.Equal(l.Transforms, src.Transforms)
+	return originKey(l.Source) == originKey(src) && l.Consumer == src.Consumer && l.Filter == src.Filter &&
+		slices.Equal(l.Transforms, src.Transforms)
+}
+
+// consumerSelects reports whether the link's named consumer may select an entry of the origin, and whether it must. The
+// filters and the start of such a link are settings of that consumer. A link without a named consumer selects all.
+func (l *Link) consumerSelects(original *Entry) (may, must bool) {
+	if l.Consumer.Name == "" {
+		return true, true
+	}
+	c := l.Origin.Consumers[l.Consumer.Name]
+	if c == nil { // the history does not describe the consumer
+		return true, false
+	}
+	return c.MaySelect(original.Subject, wholeRun), c.MustSelect(original, c.WaitedUntil)
+}
+
+// isCopiedThrough reports whether a mirror or source may read s through the named consumer. It compares only names,
+// because the history cannot always tell to which account or domain a link leads.
+func (s *Stream) isCopiedThrough(consumer string) bool {
+	namesConsumer := func(src semantics.Source) bool { return src.Name == s.Name && src.Consumer.Name == consumer }
+	hasSuchLink := func(c *streamConfig) bool { return slices.ContainsFunc(c.Origins(), namesConsumer) }
+	for _, other := range s.Streams {
+		if other.Configs.Ever(wholeRun, hasSuchLink) {
+			return true
+		}
+	}
+	return false
 }
 
 // findLinks fills s.Links with every mirror or source that the stream may have had.
@@ -135,10 +162,11 @@ func (l *Link) findLapse(mirror bool) {
 // entry's index in the origin.
 func (s *Stream) addCopy(l *Link, original *Entry, originIndex int) {
 	subject, passesFilters := l.Selects(original.Subject)
+	consumerMaySelect, consumerMustSelect := l.consumerSelects(original)
 	if original.Subject == "" { // the subject is unknown, so a filter may or may not select it
 		subject = ""
 		passesFilters = l.Filter == "" && len(l.Transforms) == 0
-	} else if !passesFilters {
+	} else if !passesFilters || !consumerMaySelect {
 		if l.Origin.hasKnownPosition(original) && !l.cyclic { // the entries of a cycle are not sorted yet
 			l.filteredOut++
 		}
@@ -155,7 +183,7 @@ func (s *Stream) addCopy(l *Link, original *Entry, originIndex int) {
 		ttl:         original.ttl,
 		Publish:     original.Publish,
 		AtMostOnce:  original.AtMostOnce && !restored && !l.cyclic, // a restore or a cycle may present it again
-		selected:    passesFilters && s.mustCopy(l, original),
+		selected:    passesFilters && consumerMustSelect && s.mustCopy(l, original),
 		Link:        l,
 		Origin:      original,
 		OriginIndex: originIndex,
@@ -225,6 +253,9 @@ func (s *Stream) MayBeCopied(subject string) bool {
 	for _, other := range s.Streams {
 		copiesSubject := func(src semantics.Source) bool {
 			_, selected := src.Selects(subject)
+			if c := s.Consumers[src.Consumer.Name]; c != nil {
+				selected = selected && c.MaySelect(subject, wholeRun)
+			}
 			return s.isKnownAs(other.Origins[originKey(src)]) && (selected || subject == "")
 		}
 		hasSuchLink := func(c *streamConfig) bool { return slices.ContainsFunc(c.Origins(), copiesSubject) }

@@ -126,6 +126,9 @@ func (c *Consumer) recordSettlement(e *Entry, seq uint64, ackedAt int64) {
 // readers.
 func (c *Consumer) fullyObserved() bool {
 	neverDelivered := c.State != nil && c.State.Idle
+	if c.ReadByCopy {
+		return neverDelivered
+	}
 	used := c.usedByApp || len(c.arrivals) > 0
 	// A consumer that has delivered although the history shows no reader must have a reader that was not recorded.
 	return c.OnlyTestReaders || neverDelivered || used && !c.Stream.trafficTruncated

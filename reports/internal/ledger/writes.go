@@ -112,7 +112,8 @@ func (s *Stream) appWrite(x *history.Traffic) *history.Op {
 		Seq:      x.Seq,
 	}
 	switch held := s.item(x.Seq); { // what the final read of the stream found at that sequence
-	// The ack is for an earlier message, whose content may differ. Bytes is 0 for a message that only ends a batch.
+	// The ack is for an earlier message, whose content may differ. Older histories have a record without
+	// Bytes for a message that only ends a batch.
 	case x.Duplicate, x.Bytes == 0:
 		op.Invoke = 0 // that message may have been sent at any time
 		op.Key = ""

@@ -1,6 +1,7 @@
 package model
 
 import (
+	"maps"
 	"slices"
 	"strings"
 
@@ -64,9 +65,16 @@ func (s *stream) checkReportedConfig(c *call) {
 		// ComparisonKey omits the replica count. Only the configuration of an unanswered request can lack that count.
 		s.require(configLost, s.configs.ever(c.window(), func(x *streamConfig) bool {
 			countAllowed := x.Replicas == got.Replicas || scalingUndone || !x.NamesReplicas()
-			return x.ComparisonKey() == got.ComparisonKey() && countAllowed
+			// A request lacks the server's defaults, so only a configuration from a response is compared in full.
+			sameOptions := s.isRequested(x) || maps.Equal(x.LastingSettings(), got.LastingSettings())
+			return x.ComparisonKey() == got.ComparisonKey() && countAllowed && sameOptions
 		}), ops(c), "%v reports a configuration that is not the last confirmed one.", s)
 	}
+}
+
+// isRequested reports whether config, one of s.configs, comes from a request and not from the response to it.
+func (s *stream) isRequested(config *streamConfig) bool {
+	return slices.ContainsFunc(s.configs, func(v version[streamConfig]) bool { return v.setBy.config == config })
 }
 
 // moveCancelledBy reports whether an operator may have cancelled a move of the stream by time t.
@@ -100,6 +108,22 @@ func (s *stream) checkAcceptedConfig(c *call) {
 	forbidden := others.always(c.window(), func(x *streamConfig) bool { return x.ForbidsUpdateTo(c.config) })
 	s.require(wronglyAccepted.as("fixed-setting"), s.mayHaveUnknownPast || !forbidden, ops(c),
 		"%v accepted a change of a setting that is fixed.", s)
+	s.checkUpdateApplied(c)
+}
+
+// checkUpdateApplied checks that the response to a successful update shows the requested configuration. The other rules
+// take the configuration from the response, so they would not notice an update that was confirmed and ignored.
+func (s *stream) checkUpdateApplied(c *call) {
+	info, _ := decodeResponse[streamInfo](c)
+	got := semantics.ParseConfig(info.Config)
+	if got == nil || c.api != apiUpdate || !c.inStablePeriod {
+		return
+	}
+	// The response has the stream's latest configuration, which may be that of a concurrent request.
+	requested := slices.ContainsFunc(s.configs, func(v version[streamConfig]) bool {
+		return v.setBy.window().Overlaps(c.window()) && v.setBy.config.ComparisonKey() == got.ComparisonKey()
+	})
+	s.require(configLost.as("update-ignored"), requested, ops(c), "%v confirmed an update, but did not apply it.", s)
 }
 
 // checkDenial checks that the stream denies a purge or a message deletion if and only if it is

@@ -40,6 +40,8 @@ type batch struct {
 	fast   bool
 	sent   []*call
 	commit *call // the message that ends the batch, or nil
+
+	hasSpecialPublish bool // a message is a counter increment, a schedule or its cancellation
 }
 
 // storedOnCommit returns the messages that a commit stores. An "eob" (end of batch) commit message
@@ -77,11 +79,13 @@ func (m *model) findBatches() {
 		if id == "" {
 			continue
 		}
-		if byID[id] == nil {
+		// A client may use an ID again after the batch has ended, for example to retry it.
+		if earlier := byID[id]; earlier == nil || earlier.commit != nil && c.Wire.Get("Nats-Batch-Sequence") == "1" {
 			byID[id] = &batch{id: id, fast: fast}
 			m.batches = append(m.batches, byID[id])
 		}
 		byID[id].sent = append(byID[id].sent, c)
+		byID[id].hasSpecialPublish = byID[id].hasSpecialPublish || c.skipsPublishRules
 		if commits {
 			byID[id].commit = c
 		}

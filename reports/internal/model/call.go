@@ -273,6 +273,11 @@ const (
 	errWrongLastUnknown     = 10164
 	errInvalidTTL           = 10165
 	errTTLDisabled          = 10166
+	errBatchDisabled        = 10174
+	errBatchNoSequence      = 10175
+	errBatchIncomplete      = 10176
+	errBatchInvalidID       = 10179
+	errBatchDuplicate       = 10201
 )
 
 // Codes of status messages. A status from firstErrorStatus on is an error, and is stored in

@@ -131,7 +131,9 @@ func (c *consumer) addCall(x *call) {
 	if r, ok := decodeRequest[consumerRequest](x); ok && r.Config != nil {
 		c.configs.add(x, r.Config)
 		if r.Action != "update" {
-			c.creations = append(c.creations, &creation{call: x, config: r.Config})
+			info, _ := decodeResponse[consumerInfo](x)
+			c.creations = append(c.creations, &creation{call: x, config: r.Config,
+				foundBacklog: info.Pending > 0 || info.Delivered.ConsumerSeq > 0})
 		}
 	}
 }
@@ -141,11 +143,6 @@ func (c *consumer) addCall(x *call) {
 func (c *consumer) findStateLosses() {
 	for _, x := range c.calls[apiReset] {
 		c.stateLosses = append(c.stateLosses, x.window())
-	}
-	// A later creation may have replaced the consumer with a new one, at any time from its sending (Invoke) until all
-	// nodes knew of both creations.
-	for _, later := range c.creations[1:] {
-		c.stateLosses = append(c.stateLosses, span(later.Invoke, max(later.propagatedBy, c.creations[0].propagatedBy)))
 	}
 	// A memory consumer loses its state with its process. So can an R1 consumer, which writes its
 	// state some time after it has confirmed an ack.
@@ -161,6 +158,26 @@ func (c *consumer) findStateLosses() {
 			c.stateLosses = append(c.stateLosses, span(x.Invoke, x.propagatedBy))
 		}
 	}
+	c.findRecreations() // it comes last, because whether a memory consumer still exists depends on the other losses
+}
+
+// findRecreations adds a state loss for each creation after the first, unless that request can only have been an
+// update. Such requests are removed from c.creations.
+func (c *consumer) findRecreations() {
+	first := c.creations[0]
+	creations := []*creation{first}
+	for _, later := range c.creations[1:] {
+		// A request without an action creates the consumer only if it does not exist, and otherwise updates it.
+		r, _ := decodeRequest[consumerRequest](later.call)
+		if r.Action == "" && c.proofOfExistence(later.window()) != nil {
+			continue
+		}
+		// It may have replaced the consumer with a new one, at any time from its sending (Invoke) until all nodes knew of
+		// both creations.
+		c.stateLosses = append(c.stateLosses, span(later.Invoke, max(later.propagatedBy, first.propagatedBy)))
+		creations = append(creations, later)
+	}
+	c.creations = creations
 }
 
 // minReplicas returns the lowest replica count that the consumer may have had with config. By
@@ -247,16 +264,25 @@ func (c *consumer) inactiveThreshold(config *consumerConfig) int64 {
 // proofOfExistence returns a confirmed create or update call which proves that the consumer existed
 // for the whole span, or nil.
 func (c *consumer) proofOfExistence(during Span) *call {
-	inMemory := c.ever(func(x *consumerConfig) bool { return x.Memory })
-	if c.ambiguous || inMemory && !c.mustKeepState(span(0, during.To)) {
-		return nil // a memory consumer may disappear along with its state
+	if c.ambiguous {
+		return nil
 	}
+	mayHaveLostState := !c.mustKeepState(span(0, during.To))
 	for _, v := range c.configs {
-		if v.applied.Before(during) && during.To < c.earliestEnd(v.applied.From) {
+		mayHaveVanished := mayHaveLostState && c.mayBeInMemoryAfter(v) // a memory consumer may go with its state
+		if v.applied.Before(during) && during.To < c.earliestEnd(v.applied.From) && !mayHaveVanished {
 			return v.setBy
 		}
 	}
 	return nil
+}
+
+// mayBeInMemoryAfter reports whether the consumer may have had memory storage at any time after v took effect. A server
+// may refuse to change the storage type, but if it confirms the change, the earlier type no longer counts.
+func (c *consumer) mayBeInMemoryAfter(v version[consumerConfig]) bool {
+	return slices.ContainsFunc(c.configs, func(o version[consumerConfig]) bool {
+		return o.value.Memory && o.setBy.effectDeadline >= v.applied.From
+	})
 }
 
 // proofOfDeletion returns a confirmed delete call which proves that the consumer did not exist at

@@ -52,7 +52,7 @@ var (
 func consumerRules() []*Rule {
 	return []*Rule{consumerLost, consumerSkipped, consumerStalled, ackedRedelivered, consumerRewound, consumerDiverged,
 		consumerReturned, consumerChanged, queueShared, notSelected, deliveredTooOften, deliveredTooSoon,
-		consumerMiscounted}
+		consumerMiscounted, advisoryMissing}
 }
 
 // consumerInfo is a successful response to CONSUMER.INFO.
@@ -111,6 +111,7 @@ func (s *stream) checkConsumers() {
 			c.checkInfo(info)
 		}
 		c.checkProgress()
+		c.checkAdvisories()
 		c.checkReplicas()
 		for _, other := range s.consumers[:n] {
 			c.checkDisjointFilters(other)

@@ -31,6 +31,8 @@ type creation struct {
 	// possibly had at the time of the call. They are indexed by lastKey, and are nil until
 	// findLastSequences has run.
 	certainLast, possibleLast map[string]uint64
+	// foundBacklog is set if the response shows that the consumer began with messages to deliver.
+	foundBacklog bool
 }
 
 // lastKey returns e's subject if the deliver policy is last_per_subject. The key "" stands for all
@@ -73,10 +75,15 @@ func (c *consumer) startIncludes(created *creation, e *entry, until int64) certa
 	}
 	// The other policies depend on what the stream held when the consumer was created.
 	switch {
+	case policy == semantics.DeliverByTime && c.startTimeExcludes(created, e, until):
+		return no
 	case !c.mustKeepState(span(created.Invoke, until)):
 		return maybe // the consumer may have lost its state, and chosen its start again
 	case policy == semantics.DeliverByTime:
-		return c.startTimeIncludes(created, e, until)
+		if until <= c.clockFaultSpan.From && e.timestamp >= created.config.StartTime.UnixNano() {
+			return yes
+		}
+		return maybe // a clock fault may have falsified the timestamp, or e may be newer than the consumer
 	case e.stored.From > created.effectDeadline:
 		return yes // the message is certainly newer than the consumer
 	case !c.certainlyPredates(created, e, until) || created.certainLast == nil:
@@ -94,18 +101,32 @@ func (c *consumer) certainlyPredates(created *creation, e *entry, until int64) b
 	return !c.unstable(span(during.From, until)) && len(c.configs) == 1 && e.stored.Before(during)
 }
 
-// startTimeIncludes is startIncludes for the deliver policy by_start_time.
-func (c *consumer) startTimeIncludes(created *creation, e *entry, until int64) certainty {
-	timestampKnown := e.timestamp != 0
-	switch {
-	case c.clockFaultSpan.From < until:
-		return maybe // a clock fault may have falsified the timestamps
-	case e.timestamp >= created.config.StartTime.UnixNano():
-		return yes
-	case timestampKnown && c.certainlyPredates(created, e, until):
-		return no // a message before the start time is certainly excluded only if it is older than the consumer
+// startTimeExcludes reports whether a consumer with the deliver policy by_start_time must not deliver e, considering
+// events up to until.
+//
+// The server converts the start time to a sequence once, when it creates the consumer. If the stream has no message
+// that late, the consumer starts at the next sequence, whatever timestamp that message will have. So a message from
+// before the start time is excluded only if the stream already had it.
+func (c *consumer) startTimeExcludes(created *creation, e *entry, until int64) bool {
+	tooOld := e.timestamp != 0 && e.timestamp < created.config.StartTime.UnixNano()
+	if !tooOld || c.clockFaultSpan.From < until || c.ambiguous {
+		return false
 	}
-	return maybe
+	chosen := created.window() // when the consumer chose its start
+	if !c.stream.onOneNode {
+		// The consumer may ask a replica that lags, also when it chooses again after an election or a loss of its state.
+		chosen = c.withReplicaLag(chosen)
+		if c.unstable(span(chosen.From, until)) || !c.mustKeepState(span(created.Invoke, until)) {
+			return false
+		}
+	}
+	if e.stored.Before(chosen) {
+		return true
+	}
+	// No ack tells when a mirror or source stored a message, and a mirror keeps the timestamp of the origin. It has had
+	// time to copy e, but may have stalled. A stalled stream would have had no backlog for the consumer, though.
+	copyableSince := max(e.timestamp-c.h.Start.UnixNano(), c.stream.created.To)
+	return created.foundBacklog && c.afterStableTime(copyableSince, semantics.CopyLag) < chosen.From
 }
 
 // wasLastAtCreation is startIncludes for the deliver policies last and last_per_subject, and for an entry that is

@@ -105,7 +105,6 @@ type coreTraffic struct {
 	sent          []*history.Op
 	sentByPayload map[string]*history.Op
 	arrivals      map[coreArrival]*history.Op
-	connEvents    map[string][]history.Conn // by client
 }
 
 // A coreArrival is a payload together with the receiverID that got it.
@@ -129,11 +128,7 @@ func (m *model) checkCore() {
 }
 
 func (m *model) collectCoreTraffic() *coreTraffic {
-	c := &coreTraffic{model: m, sentByPayload: map[string]*history.Op{}, arrivals: map[coreArrival]*history.Op{},
-		connEvents: map[string][]history.Conn{}}
-	for _, x := range m.h.Conns {
-		c.connEvents[x.Client] = append(c.connEvents[x.Client], x)
-	}
+	c := &coreTraffic{model: m, sentByPayload: map[string]*history.Op{}, arrivals: map[coreArrival]*history.Op{}}
 	var ops []*history.Op
 	for i := range m.h.Ops {
 		if op := &m.h.Ops[i]; op.Wire != nil && strings.HasPrefix(strings.TrimPrefix(op.Key, peerPrefix), corePrefix) {
@@ -167,9 +162,9 @@ func byID(a, b *history.Op) int { return cmp.Compare(a.ID, b.ID) }
 // stayedConnected reports whether the client kept the same connection between the two times. A
 // client that reconnects to another server can receive a message again. Connection events up to ReconnectLag after
 // the second time count too.
-func (c *coreTraffic) stayedConnected(client string, from, to int64) bool {
+func (m *model) stayedConnected(client string, from, to int64) bool {
 	connected := true
-	for _, x := range c.connEvents[client] {
+	for _, x := range m.connEvents[client] {
 		if x.At >= from && x.At <= to+semantics.ReconnectLag {
 			return false
 		}

@@ -31,6 +31,9 @@ import (
 // Disk errors count like an unclean end of the process, because the server may give up its stores. If a disk has only
 // pretended to sync, a power failure is treated as with periodic syncs, even if the servers sync every write.
 //
+// With [Options.NoLoss], none of these losses is allowed. That suits a user who chose the storage and the faults to
+// learn whether data survives them. Exploration picks both at random, and looks only for bugs of the server.
+//
 // Each permitted loss is a discontinuity, which starts a new incarnation, or lifetime, of the stream (see stream.go).
 // Messages that were already durable carry over into the new incarnation and are still required.
 //
@@ -153,6 +156,9 @@ func (m *model) quorumOutages(replicas int, holders []string, existed Span,
 // permittedLosses returns the discontinuities in which a stream may lose data without breaking a
 // guarantee, given all calls to that stream name.
 func (m *model) permittedLosses(calls []*call) (losses []discontinuity) {
+	if m.NoLoss {
+		return nil
+	}
 	holders, clustered := m.placement(calls)
 	for _, c := range calls {
 		// Only a call that creates, updates or restores the stream has a config.
@@ -266,6 +272,16 @@ func (m *model) placement(calls []*call) (holders []string, clustered bool) {
 		return nil, clustered
 	}
 	return holders, clustered
+}
+
+// staysOnOneNode reports whether the stream has only ever had one replica, on one node.
+func (s *stream) staysOnOneNode() bool {
+	confirmed := slices.ContainsFunc(s.calls, (*call).confirmsCreation) // only a response shows whether it is clustered
+	if !confirmed || s.configs.ever(wholeRun, func(x *streamConfig) bool { return x.Replicas > 1 }) {
+		return false
+	}
+	holders, clustered := s.placement(s.allCalls())
+	return !clustered || holders != nil
 }
 
 // wasDurableBefore reports whether a write that was made by the given time had become durable before

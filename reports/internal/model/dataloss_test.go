@@ -221,3 +221,35 @@ func excuseExamples() []example {
 		}},
 	}
 }
+
+func TestNoFaultExcusesALossWithNoLoss(t *testing.T) {
+	t.Parallel()
+	for _, x := range []struct {
+		options, fault string
+		then           func(story)
+		broken         *Rule // nil if the stream has kept its message
+	}{
+		{inMemory, "kill", story.vanishes, streamLost},
+		{inMemory + threeReplicas, "stop", func(s story) { s.finds(1, "") }, ackedMissing},
+		{"", "power-failure", func(s story) { s.finds(1, "") }, ackedMissing},
+		{"", "wipe", story.vanishes, streamLost},
+		{inMemory + threeReplicas, "kill", func(s story) { s.finds(1, "a") }, nil},
+	} {
+		s := story{&script{}}
+		s.configure(apiCreate, x.options)
+		s.fill("a")
+		s.suffers(x.fault, "n1", "n2")
+		s.audits()
+		x.then(s)
+		if all := Check(&s.History, Options{Unsynced: true}).Violations; len(all) > 0 {
+			t.Errorf("%s of %s: without NoLoss, the violations are %+v", x.fault, x.options, all)
+		}
+		var broken *Rule
+		if all := Check(&s.History, Options{Unsynced: true, NoLoss: true}).Violations; len(all) > 0 {
+			broken = all[0].Rule
+		}
+		if broken != x.broken {
+			t.Errorf("%s of %s breaks %v, want %v", x.fault, x.options, broken, x.broken)
+		}
+	}
+}

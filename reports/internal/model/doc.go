@@ -80,6 +80,11 @@
 //   - A stream is not compared with its earlier contents if it may have been deleted and created
 //     again. After that, or after a restore or a permitted loss, the stream's mirrors, its sources
 //     and the state of its consumers are not checked.
+//   - The advisory for max_deliver is required only if the cluster was stable from the last delivery until a consumer
+//     info showed that the message was dropped.
+//   - A consumer with a start time may deliver an older message that reached the stream after the consumer's creation.
+//   - The reason of a refusal is checked for publishes, atomic batches, purges and message deletions, but not for a
+//     stream's or a consumer's configuration.
 //   - An R1 or memory consumer may forget its state when its nodes stop.
 //   - The audit reads about 150 messages of a long stream, and its list of deleted sequences.
 //   - No rule checks the counts in purge responses, account usage, delete markers during faults,

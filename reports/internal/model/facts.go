@@ -48,3 +48,12 @@ func (v *Violation) noteFacts(wayID string, args []any) {
 	}
 	v.Facts = slices.DeleteFunc(v.Facts, func(id string) bool { return id == "" })
 }
+
+// IsHarmlessLeftover reports whether the facts of a violation of the rule "not-removed" show that no deletion, purge,
+// rollup or expiry was undone: the message stayed after its acks, or a limit has room for it again.
+func IsHarmlessLeftover(facts []string) bool {
+	has := func(f fact) bool { return slices.Contains(facts, f.id) }
+	// A limit may have evicted a message that also had to be removed for another reason.
+	hadToGo := slices.ContainsFunc([]fact{removedByDeletion, removedByPurge, removedByRollup, removedByExpiry}, has)
+	return has(removedByAcks) || has(forgottenEvictionHint) && !hadToGo
+}

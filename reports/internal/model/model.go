@@ -21,6 +21,7 @@ type Options struct {
 	Version  string // nats-server release, such as "v2.12.4"; "" for the newest
 	Unsynced bool   // servers acknowledge writes that a power failure may lose
 	Quotas   bool   // account or server limits may prevent a stream from storing a message
+	NoLoss   bool   // no fault excuses a loss of data, not even one that destroys all replicas
 
 	SyncInterval time.Duration // interval of periodic syncs; 0 for nats-server's default
 	StreamPrefix string        // if set, only streams with this name prefix are checked
@@ -61,6 +62,8 @@ type Report struct {
 	// stream that has such operations. The checker's self-test corrupts these responses and expects
 	// a violation.
 	DeterminedGets [][]int64
+	// Forgeries lists changes to the history that each break a rule, for the checker's other self-tests.
+	Forgeries []Forgery
 }
 
 // Rules returns all rules, the most severe first.
@@ -78,6 +81,8 @@ type model struct {
 	streams            []*stream // all incarnations; those of one stream name are in chronological order
 	publishesByPayload map[string][]*call
 	batches            []*batch
+	listeners          []*advisoryListener
+	connEvents         map[string][]history.Conn // by client
 	faults             semantics.Instability
 	unstablePeriods    semantics.Spans // merged; see stability.go
 	outages            []outage
@@ -90,6 +95,10 @@ type model struct {
 // steps matters: each phase reads what the earlier phases have inferred.
 func Check(h *history.History, o Options) Report {
 	m := &model{Options: o, h: h, publishesByPayload: map[string][]*call{}, report: Report{Examined: map[*Rule]int{}}}
+	m.connEvents = map[string][]history.Conn{}
+	for _, x := range h.Conns {
+		m.connEvents[x.Client] = append(m.connEvents[x.Client], x)
+	}
 	// Decode the calls, and assign them to stream incarnations.
 	m.decodeCalls()
 	m.findUnstablePeriods()
@@ -104,6 +113,7 @@ func Check(h *history.History, o Options) Report {
 	// Collect the messages that clients observed, and build the entries from them.
 	m.forEachStream((*stream).findReads)
 	m.findConsumers()
+	m.findAdvisories()
 	m.observeRepublished()
 	m.forEachStream((*stream).observeBatches)
 
@@ -127,11 +137,13 @@ func Check(h *history.History, o Options) Report {
 	m.checkStreamLists()
 	m.forEachStream((*stream).checkConsumers)
 	m.forEachStream((*stream).checkCopies)
+	m.forEachStream((*stream).checkBatchRefusals)
 	m.forEachStream((*stream).checkFastBatches)
 	m.forEachStream((*stream).checkCounters)
 	m.forEachStream((*stream).checkSourcedCounters)
 	m.forEachStream((*stream).checkSchedules)
 	m.checkCore()
+	m.forEachStream((*stream).reportForgeries)
 	m.report.Options = map[string]string{}
 	m.forEachStream(func(s *stream) { m.report.Options[s.name] = s.describe(forever) })
 	m.report.States = m.coverageStates()

@@ -23,7 +23,8 @@ func ifElse[T any](condition bool, then, otherwise T) T {
 
 func examples() []example {
 	return slices.Concat(streamExamples(), consumerExamples(), amnesiaExamples(), excuseExamples(),
-		copyExamples(), batchExamples(), counterExamples(), scheduleExamples(), coreExamples())
+		copyExamples(), batchExamples(), counterExamples(), scheduleExamples(), coreExamples(),
+		refusalExamples(), updateExamples(), advisoryExamples(), startTimeExamples())
 }
 
 func TestEachRuleRejectsAHistoryThatBreaksIt(t *testing.T) {
@@ -56,7 +57,7 @@ func TestAPrefixSelectsStreams(t *testing.T) {
 		var bad script
 		x.write(&bad, true)
 		r := Check(&bad.History, Options{StreamPrefix: "other"})
-		if len(r.Violations)+len(r.Examined)+len(r.DeterminedGets) > 0 {
+		if len(r.Violations)+len(r.Examined)+len(r.DeterminedGets)+len(r.Forgeries) > 0 {
 			t.Errorf("%s counts for another stream: %+v", x.name, r)
 		}
 		// Every stream in the examples has a name of one letter. Core NATS belongs to no stream.

@@ -69,7 +69,7 @@ func rejectionCodes(config *streamConfig, c *call) (codes []int) {
 	_, validRollup := semantics.RollUpFilter(m.Get(headerRollup), "")
 	for code, refuses := range map[int]bool{
 		errSealed:      config.Sealed,
-		errTooLarge:    config.MaxMsgSize > 0 && int64(headerBytes(m.Header)+m.Padding+len(m.Data)) > config.MaxMsgSize,
+		errTooLarge:    config.MaxMsgSize > 0 && c.sentBytes() > config.MaxMsgSize,
 		errWrongStream: cmp.Or(m.Get(headerExpectedStream), config.Name) != config.Name,
 		errTTLDisabled: (ttl != 0 || !validTTL) && !config.AllowTTL,
 		errInvalidTTL:  !validTTL,
@@ -210,10 +210,10 @@ func (s *stream) checkDuplicateAck(c *call) {
 func (s *stream) noConcurrentPublish(c *call) bool {
 	overlaps := func(o *call) bool {
 		during := o.window()
-		if o.skipsPublishRules { // a batch may be stored after its responses
+		if o.skipsPublishRules && o.tookEffect != no { // a batch may be stored after its responses
 			during.To = o.propagatedBy
 		}
-		return o != c && o.api == apiPublish && during.Overlaps(c.window())
+		return o.ID != c.ID && o.api == apiPublish && during.Overlaps(c.window())
 	}
 	// Besides publishes, the server itself may store messages: mirrored, sourced or scheduled ones, or delete markers.
 	return !s.mayHaveUnpublished() && !slices.ContainsFunc(s.calls, overlaps) &&
@@ -226,8 +226,7 @@ func (s *stream) mayReject(c *call) bool {
 	switch c.errCode {
 	case errSealed, errTooLarge, errWrongStream, errTTLDisabled, errInvalidTTL, errRollup:
 		return s.configs.ever(c.window(), func(config *streamConfig) bool {
-			// For a message with headers, any max_msg_size justifies errTooLarge, whatever the computed size.
-			mayBeTooLarge := config.MaxMsgSize > 0 && len(c.Wire.Header) > 0
+			mayBeTooLarge := config.MaxMsgSize > 0 && c.sentBytes()+c.maxBytesAddedInTransit() > config.MaxMsgSize
 			return slices.Contains(rejectionCodes(config, c), c.errCode) || c.errCode == errTooLarge && mayBeTooLarge
 		})
 	case errWrongLastSeq:
@@ -301,18 +300,26 @@ func (s *stream) expectedSubjectSeqMayDiffer(c *call, lastSeq uint64) bool {
 	return slices.ContainsFunc(s.entriesBetween(want+1, lastSeq), mayBeInSubject)
 }
 
-// mayBeFull reports whether a stream with the discard policy "new" may have had no room for publish
-// c.
-func (s *stream) mayBeFull(c *call) bool {
+// mayBeFull reports whether a stream with the discard policy "new" may have had no room for publish c, which must fit
+// together with the messages that precede it in its atomic batch.
+func (s *stream) mayBeFull(c *call, preceding ...*call) bool {
 	const maxOverhead = 128 // upper bound on the bytes that a store adds to a message
 	subject := c.Key
 	contents := s.tally(c.window())
 	countsUncertain := !s.noConcurrentPublish(c) || s.unknownTailSince <= c.effectDeadline
-	size := int64(len(subject) + headerBytes(c.Wire.Header) + c.Wire.Padding + len(c.Wire.Data) + maxOverhead)
+	size := int64(len(subject)+maxOverhead) + c.sentBytes()
+	for _, o := range preceding {
+		size += int64(len(o.Key)+maxOverhead) + o.sentBytes()
+	}
 	return s.configs.ever(c.window(), func(config *streamConfig) bool {
 		// Most is an upper bound. Messages whose subject is unknown ("") may have this subject too.
 		subjectMsgs := contents.subjects[config.StoredSubject(subject)].Most + contents.subjects[""].Most
-		atMaxMsgs := config.MaxMsgs > 0 && contents.msgs.Most >= config.MaxMsgs
+		for _, o := range preceding {
+			if config.StoredSubject(o.Key) == config.StoredSubject(subject) {
+				subjectMsgs++
+			}
+		}
+		atMaxMsgs := config.MaxMsgs > 0 && contents.msgs.Most+int64(len(preceding)) >= config.MaxMsgs
 		atMaxBytes := config.MaxBytes > 0 && contents.bytes.Most+size > config.MaxBytes
 		atMaxPerSubject := config.NewPerSubject && subjectMsgs >= config.MaxPerSubject
 		atLimit := atMaxMsgs || atMaxBytes || atMaxPerSubject

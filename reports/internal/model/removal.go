@@ -25,6 +25,14 @@ import (
 // The entries can be incomplete. A publish that timed out may have been stored at a sequence that no client saw, so
 // the stream may have an unknown tail after its last entry. Whatever is unknown widens "may", and never "must".
 
+// Causes of a removal.
+var (
+	removedByDeletion = fact{"deletion", "its deletion"}
+	removedByPurge    = fact{"purge", "a purge"}
+	removedByRollup   = fact{"rollup", "a roll-up"}
+	removedByExpiry   = fact{"expiry", "its expiry"}
+)
+
 // purgeRequest is the body of a STREAM.PURGE request.
 type purgeRequest struct {
 	Filter string `json:"filter"`
@@ -97,7 +105,7 @@ func (s *stream) notePurge(purge *call) {
 			newer++
 		}
 		if understood && req.Keep == 0 && e.matches(req.Filter) && e.stored.Before(purge.applied) {
-			e.requireRemoval(purge.applied.To, fact{"purge", "a purge"})
+			e.requireRemoval(purge.applied.To, removedByPurge)
 		}
 	}
 }
@@ -131,7 +139,7 @@ func (s *stream) deletionTarget(c *call) *entry {
 func (s *stream) noteDeletion(c *call) {
 	if e := s.deletionTarget(c); e != nil && e.stored.From <= c.effectDeadline {
 		e.allowRemoval(span(c.applied.From, c.propagatedBy))
-		e.requireRemoval(c.applied.To, fact{"deletion", "its deletion"})
+		e.requireRemoval(c.applied.To, removedByDeletion)
 	}
 }
 
@@ -196,7 +204,7 @@ func (s *stream) requireExpiry(e *entry, v version[streamConfig], ttl, lifetime 
 	if !grace.Before(s.clockFaultSpan) || !s.configs.always(grace, notExtended) {
 		return
 	}
-	e.requireRemoval(grace.To, fact{"expiry", "its expiry"})
+	e.requireRemoval(grace.To, removedByExpiry)
 	// Until the expiry timer fires, the message still counts toward the limits.
 	freesRoom := s.afterStableTime(due, semantics.ExpiredTakesRoom)
 	e.expirySpan = span(min(e.expirySpan.From, due), min(e.expirySpan.To, freesRoom))
@@ -222,7 +230,7 @@ func (s *stream) noteRollups() {
 				e.allowEviction(next.stored, next.seq)
 			}
 			if certain && e.matches(filter) {
-				e.requireRemoval(next.stored.To, fact{"rollup", "a roll-up"})
+				e.requireRemoval(next.stored.To, removedByRollup)
 			}
 		}
 	}

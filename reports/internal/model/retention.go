@@ -16,6 +16,9 @@ import (
 // consumer after the faults. An entry is what the model knows about one sequence: its message was stored within
 // e.stored. In results, the time 0 means "possibly from the start" and forever means "never".
 
+// removedByAcks is the cause of a removal by interest or work queue retention.
+var removedByAcks = fact{"acks", "the acks of its consumers"}
+
 // noteRetentionRemovals records when an interest or work queue stream may and must remove each
 // entry because of its consumers.
 func (s *stream) noteRetentionRemovals() {
@@ -41,7 +44,7 @@ func (s *stream) noteRetentionRemovals() {
 			// The stream gets a grace period from when the audit saw that no consumer needs e.
 			when.To = saturatingAdd(max(when.From, s.drainedAt(e, queue)), semantics.AuditRemovalGrace)
 		}
-		e.noteRemoval(when, fact{"acks", "the acks of its consumers"})
+		e.noteRemoval(when, removedByAcks)
 	}
 }
 

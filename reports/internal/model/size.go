@@ -1,10 +1,17 @@
 package model
 
-import "github.com/unibus/unibus/reports/internal/semantics"
+import (
+	"strings"
+
+	"github.com/unibus/unibus/reports/internal/semantics"
+)
 
 // This file bounds what a stored message adds to its stream's byte count, for the checks of max_bytes and of stream
 // infos. The size is not always known: the server may add or rewrite headers, and some messages are never read back.
 // An entry is what the model knows about one sequence, and its observations are the message as clients read it.
+
+// maxAddedHeaderBytes bounds the size of the headers that servers add to a message.
+const maxAddedHeaderBytes = 512
 
 // sizeOf returns bounds on what an entry adds to the stream's byte count. If the stream had several
 // create requests, the storage type may be uncertain.
@@ -19,7 +26,7 @@ func (s *stream) sizeOf(e *entry) amount {
 // sizeIn returns bounds on the entry's size in a memory store or a file store. The size is exact if
 // the payload and the stored headers are known.
 func (e *entry) sizeIn(memory bool) amount {
-	const maxAddedHeaderBytes, maxMessageBytes = 512, 1 << 23
+	const maxMessageBytes = 1 << 23
 	storedBytes := func(header int) int64 {
 		return semantics.StoredBytes(len(e.Subject)+header+e.Padding+len(e.Data), header > 0, memory)
 	}
@@ -40,6 +47,25 @@ func (e *entry) sizeIn(memory bool) amount {
 		return bounds(storedBytes(0), storedBytes(headerBytes(e.Header))+maxAddedHeaderBytes)
 	}
 	return bounds(0, maxMessageBytes)
+}
+
+// sentBytes returns the size of the publish's headers and payload, which max_msg_size limits.
+func (c *call) sentBytes() int64 {
+	return int64(headerBytes(c.Wire.Header) + c.Wire.Padding + len(c.Wire.Data))
+}
+
+// maxBytesAddedInTransit returns how much a publish can grow before its stream compares it with max_msg_size.
+func (c *call) maxBytesAddedInTransit() (n int64) {
+	if c.Wire.Get(headerExpectedID) != "" { // membershipd converts an expected message ID into an expected sequence
+		n += int64(len(headerExpectedSeq + ": 18446744073709551615\r\n"))
+	}
+	for name := range c.Wire.Header {
+		// The servers on the path of a traced message add and rewrite trace headers.
+		if name == "Nats-Trace-Dest" || strings.EqualFold(name, "traceparent") {
+			n += maxAddedHeaderBytes
+		}
+	}
+	return n
 }
 
 // headerBytes returns the encoded size of a header block, or 0 if it is empty.

@@ -45,6 +45,7 @@ type stream struct {
 	prev               *stream       // the incarnation that startedBy ended, or nil
 	startedBy          discontinuity // the discontinuity that precedes this incarnation
 	configs            timeline[streamConfig]
+	onOneNode          bool // the stream has one replica, and has certainly never moved
 	// calls holds the calls that can have reached only this incarnation. ambiguousCalls holds those
 	// that may have reached another incarnation or stream instead. They are copies whose effect is
 	// maybe, and their responses prove nothing. Both are in order of invocation.
@@ -115,6 +116,7 @@ func (m *model) findStreams() {
 	for _, s := range m.streams {
 		slices.SortStableFunc(s.calls, byInvocation)
 		slices.SortStableFunc(s.ambiguousCalls, byInvocation)
+		s.onOneNode = s.staysOnOneNode()
 	}
 }
 

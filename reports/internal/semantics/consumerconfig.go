@@ -46,6 +46,14 @@ type ConsumerConfig struct {
 	PriorityPolicy    string    `json:"priority_policy"`
 	DeliverSubject    string    `json:"deliver_subject"`
 	FlowControl       bool      `json:"flow_control"`
+	DeliverGroup      string    `json:"deliver_group"`
+	SampleFrequency   string    `json:"sample_freq"`
+	RateLimit         uint64    `json:"rate_limit_bps"`
+	MaxBatch          int64     `json:"max_batch"`
+	MaxExpires        int64     `json:"max_expires"`
+	MaxBytes          int64     `json:"max_bytes"`
+
+	Metadata map[string]string `json:"metadata"`
 }
 
 // AckWaitRange returns the shortest and longest ack wait of any delivery, from backoff or ack_wait. An
@@ -123,14 +131,33 @@ func (c *ConsumerConfig) Wait(n uint64) int64 {
 	return c.BackOff[min(int(n), len(c.BackOff))-1]
 }
 
-// MatchesRequested reports whether c, as returned by a server, matches the requested configuration. It
-// compares only some of the fields, and allows for the server's defaults.
+// MatchesRequested reports whether c, as returned by a server, matches the requested configuration. It allows for the
+// server's defaults. It ignores the replica count, which follows the stream's, and the priority policy.
 func (c *ConsumerConfig) MatchesRequested(want *ConsumerConfig) bool {
-	return c.Description == want.Description && slices.Equal(c.Subjects(), want.Subjects()) &&
+	sameLimit := func(got, wanted int64) bool { return wanted <= 0 || got == wanted } // the server may impose a limit
+	sameLimits := sameLimit(c.InactiveThreshold, want.InactiveThreshold) && sameLimit(c.MaxBatch, want.MaxBatch) &&
+		c.MaxExpires == max(want.MaxExpires, 0) && c.MaxBytes == max(want.MaxBytes, 0) && c.RateLimit == want.RateLimit
+	sameDelivery := c.Wait(1) == want.Wait(1) && c.StartTime.Equal(want.StartTime) &&
+		c.DeliverGroup == want.DeliverGroup && c.ReplaysOriginal() == want.ReplaysOriginal() &&
+		c.SampleFrequency == want.SampleFrequency
+	return sameLimits && sameDelivery && c.Memory == want.Memory && c.hasMetadataOf(want) &&
+		c.Description == want.Description && slices.Equal(c.Subjects(), want.Subjects()) &&
 		c.AckPolicy == cmp.Or(want.AckPolicy, AckNone) && c.DeliverPolicy == cmp.Or(want.DeliverPolicy, DeliverAll) &&
 		c.StartSeq == want.StartSeq && c.HeadersOnly == want.HeadersOnly && c.DeliverSubject == want.DeliverSubject &&
 		max(c.MaxDeliver, 0) == max(want.MaxDeliver, 0) && slices.Equal(c.BackOff, want.BackOff) &&
 		c.MaxAckPending == cmp.Or(want.MaxAckPending, c.MaxAckPending)
+}
+
+// hasMetadataOf reports whether c has exactly the metadata of want, apart from the keys that the server sets.
+func (c *ConsumerConfig) hasMetadataOf(want *ConsumerConfig) bool {
+	for _, metadata := range []map[string]string{c.Metadata, want.Metadata} {
+		for key := range metadata {
+			if !isServerMetadata(key) && c.Metadata[key] != want.Metadata[key] {
+				return false
+			}
+		}
+	}
+	return true
 }
 
 // String lists the enabled options, for example "ack_explicit, filter_subject, max_deliver".

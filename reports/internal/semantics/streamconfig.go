@@ -26,6 +26,7 @@ const (
 // StreamConfig is the configuration of a stream. A limit is off unless it is positive.
 type StreamConfig struct {
 	Name            string     `json:"name"`
+	Description     string     `json:"description"`
 	Subjects        []string   `json:"subjects"`
 	Retention       string     `json:"retention"`
 	Storage         string     `json:"storage"`
@@ -70,6 +71,8 @@ type Source struct {
 	Transforms []Transform `json:"subject_transforms"`
 
 	External struct{ API string } `json:"external"`
+	// Consumer names a durable consumer of the origin to read from. Without a name, the server creates a consumer.
+	Consumer struct{ Name string } `json:"consumer"`
 }
 
 // Republish is a stream's republish configuration.
@@ -183,7 +186,30 @@ func ValidFilters(filters ...string) bool {
 func (c *StreamConfig) ComparisonKey() string {
 	return fmt.Sprint(c.Subjects, c.Retention, c.Storage, max(c.MaxMsgs, 0), max(c.MaxBytes, 0), c.MaxAge,
 		max(c.MaxPerSubject, 0), max(c.MaxMsgSize, 0), c.DiscardsNew(), c.Sealed, c.DenyDelete, len(c.Sources),
-		c.Mirror != nil, string(c.Fields["description"]))
+		c.Mirror != nil, c.Description)
+}
+
+// LastingSettings returns the JSON values of the settings that only an update may change, beyond those in
+// [StreamConfig.ComparisonKey]. Settings that are off are omitted. Use it only to compare two configurations that a
+// server has returned, because it depends on the server's defaults and encoding.
+func (c *StreamConfig) LastingSettings() map[string]string {
+	settings := c.Options()
+	delete(settings, "placement")     // a move changes it
+	delete(settings, "mirror_direct") // a mirror takes it from its origin
+	settings["duplicate_window"] = strconv.FormatInt(c.DuplicateWindow, 10)
+	var metadata map[string]string
+	_ = json.Unmarshal(c.Fields["metadata"], &metadata) // the field is optional
+	for key, value := range metadata {
+		if !isServerMetadata(key) {
+			settings["metadata."+key] = value
+		}
+	}
+	return settings
+}
+
+// isServerMetadata reports whether nats-server or membershipd sets a key of a stream's or a consumer's metadata.
+func isServerMetadata(key string) bool {
+	return strings.HasPrefix(key, "_nats") || strings.HasPrefix(key, "unibus.") || strings.HasPrefix(key, "membershipd.")
 }
 
 // WhyInvalid returns why a server must reject the configuration. It returns "" if it finds no reason,

@@ -49,6 +49,18 @@ const (
 	// ProbePatience is how long a stream may leave probes of a subject unanswered when there is no
 	// fault (check).
 	ProbePatience = 10 * second
+	// ClientPatience is how long a client's consecutive requests may go unanswered when there is no
+	// fault (check). It is the default timeout of a JetStream request in nats.go.
+	ClientPatience = 5 * second
+	// RetryPause is the longest time between two requests that count as consecutive (check). A
+	// consumer's client looks its consumer up between two pulls, which times out after 2 s.
+	RetryPause = 3 * second
+	// SilenceBeforeFault is how long before a fault a request may have been sent, and still have been
+	// dropped by that fault (check).
+	SilenceBeforeFault = 2 * second
+	// PingTimeout is how long a test client waits for the answer to a ping before it closes its
+	// connection (check). It is PingInterval times MaxPings of package client.
+	PingTimeout = 2 * second
 	// LastSuccess is how long before the end of a window a client's last successful operation may
 	// be (check). A claim can override it.
 	LastSuccess = 5 * second
@@ -152,8 +164,8 @@ const (
 
 // Replicas, mirrors and sources have the messages of their stream.
 const (
-	// CopyLag is how long an undisturbed mirror or source may take to copy a message (ledger). A
-	// message that left the origin sooner need not be copied.
+	// CopyLag is how long an undisturbed mirror or source may take to copy a message (ledger, model).
+	// A message that left the origin sooner need not be copied.
 	CopyLag = 5 * second
 	// ReplicaReportAge is how stale a node's report of a replica may be when it is recorded
 	// (check). The report may include messages that have expired since.

@@ -2569,6 +2569,11 @@ bugs:
   link: scenarios/regress/testdata/scripts/filter-ignored.json
   releases: [v2.15.3..]
 
+- id: gateway-reply
+  what: with pool_size 1, a server drops a reply from another cluster if the reply arrives before the requester's subscription
+  link: docs/known-bugs.md#gateway-reply
+  releases: [v2.15.3..]
+
 - id: last-deleted
   what: deliver policy last starts at the first message if all matches were removed from the filter's last block
   link: docs/known-bugs.md#last-deleted

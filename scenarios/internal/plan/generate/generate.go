@@ -79,6 +79,7 @@ type area struct {
 // areas returns all areas with fresh state for one run. They are set up in this order and audited in reverse order.
 func areas() []area {
 	return []area{
+		advisoryArea(),
 		streamArea(),
 		consumerArea(),
 		bucketArea(), batchArea(), copyArea(), counterArea(), scheduleArea(), coreArea(), monitoringArea(),

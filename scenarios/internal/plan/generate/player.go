@@ -38,8 +38,10 @@ type Player struct {
 	Exploring bool
 
 	steps        []script.Step
+	times        script.Times
 	world        *world    // the state that the actors share
 	consumers    consumers // the consumers that the audit drains
+	advisories   advisoryListener
 	clients      map[script.Client]*connection
 	faultEffects map[string]FaultEffect // how the active faults affect each node; see [Player.FaultsChanged]
 	running      sync.WaitGroup         // async requests in flight
@@ -70,7 +72,7 @@ func NewPlayer(ctx context.Context, e *workload.Env, s script.Script) (*Player, 
 	p := &Player{world: newWorld(e, &Generator{Features: []string{"consumers"}}),
 		clients: map[script.Client]*connection{}, subscriptions: map[string][]stepSubscription{},
 		fastBatches: map[string]*nats.Subscription{}, ackSubjects: map[script.Delivery]string{},
-		backups: map[string]backup{}, steps: s.Steps, received: map[string][]arrival{}}
+		backups: map[string]backup{}, steps: s.Steps, received: map[string][]arrival{}, times: script.Times{}}
 	p.world.scripted = true
 	// The empty step connects the default client, which the audit uses.
 	for _, step := range append([]script.Step{{}}, s.Steps...) {
@@ -80,6 +82,7 @@ func NewPlayer(ctx context.Context, e *workload.Env, s script.Script) (*Player, 
 		}
 	}
 	p.AwaitClients(ctx)
+	p.advisories.startFor(ctx, p.clients[script.Client{}].actor, s.Steps)
 	return p, nil
 }
 
@@ -114,7 +117,7 @@ func (p *Player) sendStep(ctx context.Context, n int, s script.Step, answered fu
 	a.scriptStep = uint64(n)    //nolint:gosec // it is positive
 	a.timeout = time.Duration(s.Timeout)
 
-	m := script.Message(s.Subject, s.Header, s.Data, s.Padding)
+	m := script.Message(s.Subject, s.Header, p.times.Resolve(s.Data), s.Padding)
 	if s.Call().API == script.Ack {
 		m.Subject = p.ackSubject(s)
 	}
@@ -361,6 +364,7 @@ func (p *Player) Audit(ctx context.Context) error {
 	a := p.clients[script.Client{}].actor
 	p.AwaitClients(ctx)
 	a.beginAudit(ctx)
+	defer p.advisories.stop(ctx)
 	// The script's requests gave only names, so fetch each stream's configuration for the audits below.
 	for _, name := range a.allStreamNames() {
 		_ = a.retry(ctx, func() error {

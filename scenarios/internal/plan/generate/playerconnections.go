@@ -165,6 +165,40 @@ func (p *Player) awaitSubscriber(ctx context.Context, n int, s script.Step) {
 	}
 }
 
+// AwaitDeliveries waits until the messages that earlier steps have sent can have reached the subscribers of the n-th
+// step, a [script.Received]. Otherwise {messages: 0} would hold for a message that is on its way. The wait takes at
+// most half of the step's deadline.
+//
+// A pong shows that a server has processed all that its client sent, and that the client has read all that the server
+// sent before. No such barrier exists between two nodes, or for a consumer's deliveries, so those get a fixed time.
+func (p *Player) AwaitDeliveries(ctx context.Context, n int, s script.Step) {
+	if !s.IsHandwritten() {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, cmp.Or(s.Expect.Within/2, connectTimeout))
+	defer cancel()
+	// A ping to a node that may be paused would wait until the client has given up its connection.
+	flush := func(c *actor) {
+		if c.conn().IsConnected() && p.faultEffects[c.conn().ConnectedServerName()] == unaffected {
+			_ = c.conn().FlushWithContext(ctx) // CheckSubscribers reports a subscriber without a connection
+		}
+	}
+	for _, a := range p.world.extraActors {
+		flush(a)
+	}
+	await.Sleep(ctx, s.PropagationWait())
+	for _, c := range p.subscribersOf(n, s) {
+		flush(c.actor)
+		handled := make(chan struct{})
+		if c.conn().Barrier(func() { close(handled) }) == nil { // runs after the handlers of all messages read so far
+			select {
+			case <-handled:
+			case <-ctx.Done():
+			}
+		}
+	}
+}
+
 // CheckSubscribers returns an error if the n-th step, a [script.Received] that has just been played, refers to open
 // subscriptions of which none has a connection. Their messages then say nothing about what the server delivers. One
 // connection is enough, so that a script can count the messages of a queue group that has lost a member.
