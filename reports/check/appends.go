@@ -36,7 +36,7 @@ func (c Appends) judge(h *history.History) (judgement, error) {
 	if err != nil {
 		return judgement{}, err
 	}
-	rb, err := drainedStream(h, c.Target)
+	rb, err := finalContents(h, c.Target, drainedStream)
 	if err != nil {
 		return judgement{}, err
 	}

@@ -28,6 +28,7 @@ const (
 	AppWorks      Aspect = "works"      // consumers and publishers that stopped making progress
 	AppEffects    Aspect = "effects"    // a verify command's output has the requests that were sent
 	AppExits      Aspect = "exits"      // instances that exited with an error too often
+	AppRecorded   Aspect = "recorded"   // the recording did not stop before the faults were over
 )
 
 // FigureRedeliveries names the figure that counts the redeliveries still due at the end of the history, because a fault
@@ -102,6 +103,16 @@ func (c Application) judge(h *history.History) (judgement, error) {
 	return j, nil
 }
 
+func (c Application) headline(r Result) (h Headline) {
+	switch {
+	case c.Aspect == AppEffects && c.Expect != "":
+		h.AppRequests = r.sum("examined")
+	case c.Aspect == AppPublishes:
+		h.AppMessages = r.sum("examined")
+	}
+	return h
+}
+
 func witnessesOf(evidence []conduct.Evidence) (all []Witness) {
 	for _, e := range evidence {
 		all = append(all, Witness{Text: e.Text, At: e.At, Instance: e.Instance, Stream: e.Stream, Message: e.Message})
@@ -131,6 +142,8 @@ func (c Application) examine(h *history.History, run *conduct.Run) (conduct.Repo
 		return run.Verified(c.Of, c.Driver, conduct.Expect(c.Expect)), nil
 	case AppExits:
 		return run.Restarts(c.Failures), nil
+	case AppRecorded:
+		return run.Recorded(), nil
 	case AppFollows:
 		if c.Rule != nil {
 			return run.Effects(*c.Rule, applicationReadBack(h)), nil

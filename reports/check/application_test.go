@@ -45,6 +45,12 @@ func (s *shopRun) unstored(subject string, order int, id string, outcome history
 	return x
 }
 
+// conflict is a publish that the stream refuses, because it expects another last sequence.
+func (s *shopRun) conflict(subject string, order int) {
+	x := s.unstored(subject, order, "", history.Failed)
+	x.Stream, x.Conditional = strings.ToUpper(subject), true
+}
+
 func (s *shopRun) deliver(order *history.Traffic, count uint64) *history.Traffic {
 	return s.add(history.Traffic{Kind: history.AppDeliver, Subject: order.Subject, Stream: order.Stream, Seq: order.Seq,
 		Keys: order.Keys, MsgID: order.MsgID, Consumer: "billing", Count: count})
@@ -235,7 +241,20 @@ func TestApplicationPublishes(t *testing.T) {
 			s.unstored("orders", 1, "", history.Unknown).Reply = false
 		}},
 		{"no stream has the subject", "", func(s *shopRun) { s.unstored("prices", 1, "", history.Failed) }},
-		{"a lost race", "", func(s *shopRun) { s.unstored("orders", 1, "", history.Failed).Conditional = true }},
+		{"a lost race", "", func(s *shopRun) { s.conflict("orders", 1) }},
+		{"an unanswered conditional publish", "publish-lost", func(s *shopRun) {
+			s.unstored("orders", 1, "", history.Unknown).Conditional = true
+		}},
+		{"its retry loses a race", "", func(s *shopRun) {
+			s.unstored("orders", 1, "", history.Unknown).Conditional = true
+			s.conflict("orders", 1)
+		}},
+		{"it computes another message", "?publish-not-repeated", func(s *shopRun) {
+			lost := s.unstored("orders", 1, "", history.Unknown)
+			lost.Conditional, lost.Digest = true, 1
+			next := s.publish("orders", 2, "")
+			next.Conditional, next.Digest = true, 2
+		}},
 		{"it reports the failure", "?publish-not-repeated", func(s *shopRun) {
 			fails(s)
 			s.Ops = []history.Op{{ID: 1, Client: "shop", Kind: history.Call, Outcome: history.Failed, Invoke: 11e9,
@@ -501,4 +520,22 @@ func TestApplicationKeepsUp(t *testing.T) {
 			dropped(s)
 		}},
 	})
+}
+
+func TestAConditionalRetryWithANewExpectationIsADuplicate(t *testing.T) {
+	judgeShops(t, check.AppDuplicates, []appCase{{"it reads the sequence again", "retry-without-id", func(s *shopRun) {
+		first := s.publish("orders", 1, "")
+		first.Conditional, first.Fault = true, "drop-publish-ack"
+		s.conflict("orders", 1)
+		s.publish("orders", 1, "").Conditional = true
+	}}})
+}
+
+func TestARecordingMustOutlastTheFaults(t *testing.T) {
+	for fullAt, want := range map[float64]check.Verdict{6: check.Inconclusive, 30: check.Inconclusive, 40: check.Pass} {
+		h := shopHistory(func(s *shopRun) { s.at(fullAt).add(history.Traffic{Kind: history.AppFull}) })
+		if r := check.Judge(appClaim(check.AppRecorded), &h); r.Verdict != want {
+			t.Errorf("a recording that stops at %v s: %s: %s", fullAt, r.Verdict, r.Reason)
+		}
+	}
 }

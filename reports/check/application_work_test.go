@@ -78,6 +78,36 @@ func TestFixGoesByWhereARequestWasLost(t *testing.T) {
 	}
 }
 
+func TestFixForAResultThatWasNotStored(t *testing.T) {
+	h := shopHistory(func(s *shopRun) {
+		values := s.ask(history.OK)
+		s.deliver(s.order(1), 1).Values = values
+		s.unstored("invoices", 1, "", history.Failed).Values = values
+		rows(history.OK, 1)(s)
+	})
+	if fix := check.Judge(appClaim(check.AppEffects), &h).Fix; !strings.Contains(fix, "acknowledged its result") {
+		t.Errorf("the advice is %q", fix)
+	}
+}
+
+// A worker has received a message before its database went down, and answers it during the outage.
+func TestEffectLostInAnOutageOfTheDatabase(t *testing.T) {
+	for answer, fix := range map[string]string{history.SaidAck: "Acknowledge a message", history.SaidTerm: "Look at max"} {
+		h := shopHistory(func(s *shopRun) {
+			s.losesDatabase().add(history.Traffic{Kind: history.AppConsumer, Stream: "ORDERS", Consumer: "billing",
+				State: &history.State{AckWait: 30 * sec}})
+			d := s.at(7).deliver(s.order(1), 1)
+			d.Values = s.ask(history.OK)
+			s.at(12).say(answer, d)
+			rows(history.OK, 1)(s)
+		})
+		r := check.Judge(appClaim(check.AppEffects), &h)
+		if r.Code != "effect-missing" || r.Witnesses[0].At/sec != 12 || !strings.HasPrefix(r.Fix, fix) {
+			t.Errorf("%s: got %+v, want a loss at 12 s and the advice %q", answer, r, fix)
+		}
+	}
+}
+
 func TestAnswersToDriversCount(t *testing.T) {
 	loses := func(answer history.Outcome) func(*shopRun) {
 		return func(s *shopRun) {
@@ -212,8 +242,14 @@ func (s *shopRun) crash() {
 	s.add(history.Traffic{Kind: history.AppStart})
 }
 
-// spared moves the fault to another instance.
+// spared moves the fault to another NATS client.
 func (s *shopRun) spared() *shopRun {
+	s.losesDatabase().add(history.Traffic{Kind: history.AppConnect}).Instance = "other"
+	return s
+}
+
+// losesDatabase moves the fault to an instance that does not use NATS.
+func (s *shopRun) losesDatabase() *shopRun {
 	s.Events[0].Nodes = []string{"other"}
 	s.add(history.Traffic{Kind: history.AppStart}).Instance = "other"
 	return s
@@ -232,6 +268,7 @@ func TestApplicationExits(t *testing.T) {
 		{"after a long timeout", warns, func(s *shopRun) { s.at(40).crash(); s.sell(1) }},
 		{"it lacks another service", warns, func(s *shopRun) { atWork(s.spared()) }},
 		{"that service is back", fails, func(s *shopRun) { atWork(s.spared().at(17)) }},
+		{"a stale connection to the database", warns, func(s *shopRun) { atWork(s.losesDatabase().at(17)) }},
 		{"before the fault", fails, func(s *shopRun) { atWork(s.at(8)) }},
 		{"long after it", fails, func(s *shopRun) { atWork(s.at(40)) }},
 		{"with and without a fault", fails + warns, func(s *shopRun) { atWork(s); atWork(s.at(40)) }},

@@ -33,6 +33,7 @@ func checkers() []Checker {
 		Disruption{}, NoAck{}, Availability{}, HealthCheck{}, HealthTruth{}, Converged{},
 		ACL{}, Effect{}, Users{}, Audited{}, ControlAPI{},
 		Faults{}, Preconditions{}, Measured{}, Assertions{}, Exits{}, Races{}, Application{}, Cost{},
+		Answered{}, Resets{},
 	}
 }
 
@@ -119,6 +120,8 @@ type Result struct {
 	Witnesses []Witness `json:"witnesses,omitempty"` // at most MaxWitnesses
 	Fix       string    `json:"fix,omitempty"`       // of a Fail: what usually mends it
 	Warnings  []Warning `json:"warnings,omitempty"`
+	// Unavoidable marks a loss that a correct server suffers too, because the configuration cannot survive the faults.
+	Unavoidable bool `json:"unavoidable,omitempty"`
 	// Suspects are the faults that destroyed data of its streams while a loss happened, by their names in the record.
 	Suspects []string `json:"suspects,omitempty"`
 	// Further has the occurrences of a Fail beyond Witnesses, to find its cause. They may lack a text. No file has them.

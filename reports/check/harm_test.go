@@ -97,15 +97,44 @@ func TestHarm(t *testing.T) {
 		result check.Result
 		want   check.Harm
 	}{
-		"a rule of the model":        {check.JetStream{}, check.Result{Code: "stream-lost"}, check.HarmLost},
-		"a consumer skips":           {check.Consumers{}, check.Result{Code: check.CodeSkipped}, check.HarmLost},
-		"core NATS skips":            {check.CoreDelivered{}, check.Result{Code: check.CodeSkipped}, check.HarmWrong},
-		"a duplicate":                {check.Appends{}, check.Result{Code: check.CodeDuplicated}, check.HarmWrong},
-		"a duplicate and a loss":     {check.Appends{}, both, check.HarmLost},
+		"a rule of the model":    {check.JetStream{}, check.Result{Code: "stream-lost"}, check.HarmLost},
+		"a consumer skips":       {check.Consumers{}, check.Result{Code: check.CodeSkipped}, check.HarmLost},
+		"core NATS skips":        {check.CoreDelivered{}, check.Result{Code: check.CodeSkipped}, check.HarmWrong},
+		"a duplicate":            {check.Appends{}, check.Result{Code: check.CodeDuplicated}, check.HarmWrong},
+		"a duplicate and a loss": {check.Appends{}, both, check.HarmLost},
+		"a duplicate and a purged message": {check.StreamAccounting{},
+			check.Result{Code: check.CodeDuplicated, OtherCodes: []string{check.CodeNotRemoved}}, check.HarmReturned},
 		"a code of no known failure": {check.Appends{}, check.Result{Code: check.CodeNoOps}, 0},
 	} {
 		if got := check.Of(c.by).Harm(c.result); got != c.want {
 			t.Errorf("%s: the harm is %d, want %d", name, got, c.want)
 		}
+	}
+}
+
+func TestOnlyAnUndoneRemovalHarmsData(t *testing.T) {
+	t.Parallel()
+	want := map[string]check.Harm{"keep-purged": check.HarmReturned, "keep-deleted": check.HarmReturned,
+		"keep-consumed": check.HarmWrong, "keep-acked": check.HarmWrong}
+	all, w := examples(), newWorld(1, 2, 2, 300*ms, 0.1)
+	for _, c := range goodClaims() {
+		all = append(all, passing{c, w.h})
+	}
+	tested := map[string]bool{}
+	for _, x := range all {
+		spec := check.Of(x.claim)
+		for _, s := range check.RunSelfTests(spec, &x.history, 1) {
+			name := s.Corruption.Name
+			if !s.Applied || want[name] == 0 {
+				continue
+			}
+			tested[name] = true
+			if got := spec.Harm(s.Result); got != want[name] {
+				t.Errorf("%s of %s: the harm is %d, want %d", name, spec.Checker, got, want[name])
+			}
+		}
+	}
+	if len(tested) != len(want) {
+		t.Errorf("only these corruptions applied: %v", tested)
 	}
 }

@@ -16,6 +16,8 @@ type Headline struct {
 	// failures down, as in "12 timeout, 3 no-responders".
 	Publishes, Failed int
 	Errors            string
+	// AppRequests counts the application's accepted requests that were checked, and AppMessages its published messages.
+	AppRequests, AppMessages int
 }
 
 // A headliner is a checker that contributes to the headline.

@@ -137,6 +137,9 @@ func changeOfAnswer(node string, samples []history.Health, w Span) []Figure {
 		secs(node+" last_200_s", ready[len(ready)-1].At-w.From)}
 }
 
+// quoteAnswer returns the body of an answer on one line. A daemon gives each of its reasons on a line of its own.
+func quoteAnswer(x history.Health) string { return orDash(strings.ReplaceAll(x.Reason, "\n", "; ")) }
+
 func is200(x history.Health) bool { return x.Code == http.StatusOK }
 
 func (c HealthCheck) judgeAnswers(samples []history.Health, wrong *violation) {
@@ -162,7 +165,7 @@ func (c HealthCheck) judgeAnswers(samples []history.Health, wrong *violation) {
 				at = at.withDelays(abandonedWaitDelay(Span{first, x.At}))
 			}
 			wrong.add(at.about(About{Quote: x.Reason}), "%s answered %d on its %s endpoint: %s",
-				x.Node, x.Code, c.Probe, orDash(x.Reason))
+				x.Node, x.Code, c.Probe, quoteAnswer(x))
 		}
 	}
 }
@@ -183,7 +186,7 @@ func (c HealthCheck) judgeReasons(samples []history.Health, missing *violation) 
 		last := samples[len(samples)-1]
 		missing.add(atTime(last.At),
 			"%s gave an expected reason in %d of %d {refusal|refusals}; its last answer was %d: %s", last.Node,
-			named, refused, last.Code, orDash(last.Reason))
+			named, refused, last.Code, quoteAnswer(last))
 	}
 }
 

@@ -9,6 +9,7 @@ import (
 
 	"github.com/unibus/unibus/reports/history"
 	jsmodel "github.com/unibus/unibus/reports/internal/model"
+	"github.com/unibus/unibus/reports/internal/semantics"
 	"github.com/unibus/unibus/reports/text"
 )
 
@@ -29,17 +30,28 @@ type JetStream struct {
 	// Quotas means that the account or the servers limit storage or the number of streams and
 	// consumers. Mirrors, sources and schedules may then stall.
 	Quotas bool `json:"quotas,omitempty"`
+	// NoLoss means that no fault excuses a loss of data. Otherwise a stream may lose what a quorum of its replicas has
+	// lost, such as the messages of a memory stream whose nodes were killed.
+	NoLoss bool `json:"no_loss,omitempty"`
 	// StreamPrefix restricts the check to streams whose names have this prefix, and to their
 	// consumers.
 	StreamPrefix string `json:"stream_prefix,omitempty"`
 }
+
+// For [JetStream] to check the advisories for messages that reach max_deliver, a client must subscribe to
+// MaxDeliveriesAdvisories at least AdvisoryDelay nanoseconds before the first delivery, and stay subscribed for as long
+// after the last consumer info.
+const (
+	MaxDeliveriesAdvisories = jsmodel.MaxDeliveriesAdvisories
+	AdvisoryDelay           = semantics.MaxPropagationDelay
+)
 
 // Name implements Checker.
 func (JetStream) Name() string { return "jetstream" }
 
 func (c JetStream) options() jsmodel.Options {
 	return jsmodel.Options{Version: c.Version, Unsynced: c.Unsynced, Quotas: c.Quotas, StreamPrefix: c.StreamPrefix,
-		SyncInterval: time.Duration(c.SyncSeconds * float64(time.Second))}
+		NoLoss: c.NoLoss, SyncInterval: time.Duration(c.SyncSeconds * float64(time.Second))}
 }
 
 func (c JetStream) judge(h *history.History) (judgement, error) {
@@ -72,17 +84,19 @@ func (c JetStream) judge(h *history.History) (judgement, error) {
 // corruptions returns the self-tests, which damage a passing history to show that the checker notices.
 func (c JetStream) corruptions() []Corruption {
 	const needs = "a get of an acknowledged message that nothing may have removed"
-	var candidates [][]int64 // per stream, the IDs of the gets that have only one correct response
-	loaded := false          // running the model is costly, so the self-tests share candidates
+	var report *jsmodel.Report // running the model is costly, so the self-tests share its report on the intact history
+	reportOn := func(h *history.History) *jsmodel.Report {
+		if report == nil {
+			report = new(jsmodel.Check(h, c.options()))
+		}
+		return report
+	}
 	// changeGet corrupts the response to one such get in every stream. If the model overlooks one of
 	// the changes, only that change is kept, so that the self-test fails. The detected changes would
 	// otherwise mask it.
 	changeGet := func(what string, answer func(was string) string) corruptFunc {
 		return func(h *history.History, rng *rand.Rand) string {
-			if !loaded {
-				candidates = jsmodel.Check(h, c.options()).DeterminedGets
-				loaded = true
-			}
+			candidates := reportOn(h).DeterminedGets // per stream, the gets that have only one correct response
 			if len(candidates) == 0 {
 				return ""
 			}
@@ -101,7 +115,7 @@ func (c JetStream) corruptions() []Corruption {
 			return fmt.Sprintf("%s one message of each stream, as the operations %v got it", what, gets)
 		}
 	}
-	return []Corruption{
+	all := []Corruption{
 		{Name: "lose-message", Verdict: Fail, Code: CodeAckedMissing, Needs: needs,
 			Apply: changeGet("removed", func(string) string {
 				return `{"error":{"code":404,"err_code":10037,"description":"no message found"}}`
@@ -111,6 +125,19 @@ func (c JetStream) corruptions() []Corruption {
 				return strings.TrimSuffix(was, "}}") + `,"data":"AAAA"}}` // the last duplicate JSON key wins
 			})},
 	}
+	for _, kind := range jsmodel.ForgeryKinds(c.options()) {
+		all = append(all, Corruption{Name: kind.Name, Verdict: Fail, Code: kind.Rule.Code, Needs: kind.Needs,
+			Apply: func(h *history.History, rng *rand.Rand) string {
+				forgeries := reportOn(h).Forgeries
+				i := pick(rng, forgeries, func(f *jsmodel.Forgery) bool { return f.Kind == kind })
+				if i < 0 {
+					return ""
+				}
+				forgeries[i].Apply(h)
+				return forgeries[i].Note
+			}})
+	}
+	return all
 }
 
 // withAnswers returns a copy of h in which answer has rewritten the first response of each listed

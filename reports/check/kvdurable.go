@@ -51,7 +51,7 @@ func (c KVDurable) headline(r Result) Headline {
 }
 
 func (c KVDurable) judge(h *history.History) (judgement, error) {
-	rb, err := drained(h, c.Target)
+	rb, err := finalContents(h, c.Target, drained)
 	if err != nil {
 		return judgement{}, err
 	}

@@ -23,6 +23,9 @@ const FigureFailed = "step_failed"
 // and may have run out of time. Stalls of the machine explain the failure if they take half of each.
 const FigureWaits = "failed_waits"
 
+// FigureStep is the number of the script's step whose answer was measured, counted from 1.
+const FigureStep = "script_step"
+
 // Measured judges what steps of the scenario measured. Every event with a fitting name must satisfy
 // every bound and pair.
 type Measured struct {

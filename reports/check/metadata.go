@@ -66,8 +66,8 @@ func (c StreamMetadata) judge(h *history.History) (judgement, error) {
 			continue
 		case o.Status == history.StreamAbsent && op.mayBeGone:
 		case o.Status == history.StreamAbsent:
-			gone.add(at, "%s: the cluster says that there is no stream %s, which held %d {message|messages} (%s); health of "+
-				"the nodes: %s", o.event.Name, c.Target, first.Msgs, first.event.Name, healthOf(o))
+			gone.add(at, "%s: the cluster says that there is no stream %s, which existed earlier (%s); health of "+
+				"the nodes: %s", o.event.Name, c.Target, first.event.Name, healthOf(o))
 		case o.Status != history.StreamFound:
 			return judgement{}, inconclusive(CodeBadRecord, "The observation %s of %s has the status %q, which does not "+
 				"exist.", o.event.Name, c.Target, o.Status)

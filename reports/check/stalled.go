@@ -29,6 +29,7 @@ var timingCodes = []string{
 	// failures
 	CodeGapTooLong, CodeLate, CodeTooSlow, CodeSilent, CodeStranded, CodeUnavailable, CodeNotConverged,
 	CodeNeverReady, CodeRefused,
+	CodeNoAnswer,    // only from Answered
 	CodeOutOfBounds, // only with FigureWaits
 	// lack of evidence
 	CodeNoMark, CodeUnsettled, CodeTooFewSamples, CodeTooFewOps, CodeTooFewAcked, CodeTooFewTries,

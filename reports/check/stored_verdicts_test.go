@@ -115,7 +115,7 @@ func encodeHistory(t *testing.T, h history.History) string {
 		encodeRecords(t, "delivery", h.Deliveries) + encodeRecords(t, "health", h.Health) +
 		encodeRecords(t, "replica", h.Replicas) + encodeRecords(t, "conn", h.Conns) +
 		encodeRecords(t, "event", h.Events) + encodeRecords(t, "traffic", h.Traffic) +
-		encodeRecords(t, "inventory", h.Inventories)
+		encodeRecords(t, "inventory", h.Inventories) + encodeRecords(t, "pull", h.Pulls)
 }
 
 func encodeRecords[T any](t *testing.T, kind string, records []T) string {

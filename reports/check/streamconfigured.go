@@ -25,7 +25,7 @@ import (
 // evidence returns the stream's read-back and, if AsConfigured is set, its ledger.
 func (c StreamAccounting) evidence(h *history.History) (readback, *ledger.Stream, error) {
 	if !c.AsConfigured {
-		rb, err := drainedStream(h, c.Target)
+		rb, err := finalContents(h, c.Target, drainedStream)
 		return rb, nil, err
 	}
 	s, err := ledgerOf(h, c.Target)

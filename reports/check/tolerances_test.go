@@ -25,7 +25,7 @@ func TestTolerances(t *testing.T) {
 	t.Parallel()
 	var cases []tableCase
 	for _, p := range slices.Concat(recoveryPairs(), removalPairs(), expiryPairs(), spreadPairs(), deliveryPairs(),
-		duplicatePairs(), copyPairs(), clockPairs(), exitPairs(), applicationPairs()) {
+		duplicatePairs(), copyPairs(), clockPairs(), exitPairs(), applicationPairs(), silencePairs()) {
 		name, excused := p.tolerance+"/"+p.checker.Name(), pass
 		if p.doubt != "" {
 			excused = open(p.doubt)
@@ -90,6 +90,39 @@ func recoveryPairs() []tolerancePair {
 		record: func(intoLockout int64) history.History {
 			ready := history.Health{Node: "n1", Probe: "ready", At: sec + intoLockout, Code: 200}
 			return history.History{Ops: ops(pub("a", 1)), Health: append(logins("n1", 1000, 20_000, 401), ready)}
+		},
+	}}
+}
+
+func silencePairs() []tolerancePair {
+	unanswered := func(at, waited int64) history.Op {
+		return timedOutAfter(waited, wireRequest(at/ms, "$JS.API.STREAM.INFO.S", ""))
+	}
+	return []tolerancePair{{
+		tolerance: "ClientPatience", excused: 4900 * ms, blamed: 5100 * ms,
+		checker: check.Answered{}, code: check.CodeNoAnswer,
+		record: func(waited int64) history.History { return formedCluster(nil, unanswered(sec, waited)) },
+	}, {
+		tolerance: "RetryPause", excused: 3100 * ms, blamed: 2900 * ms,
+		checker: check.Answered{}, code: check.CodeNoAnswer,
+		record: func(pause int64) history.History {
+			return formedCluster(nil, unanswered(sec, 2*sec), unanswered(3*sec+pause, 2*sec))
+		},
+	}, {
+		tolerance: "SilenceBeforeFault", excused: 1900 * ms, blamed: 2100 * ms,
+		checker: check.Answered{EachRequest: true}, code: check.CodeNoAnswer,
+		record: func(beforeFault int64) history.History {
+			return formedCluster(injected("kill[n1]", 10, 15, "n1"), unanswered(10*sec-beforeFault, 5*sec))
+		},
+	}, {
+		// The pings were already unanswered before the client closed its connection.
+		tolerance: "PingTimeout", excused: 2900 * ms, blamed: 3100 * ms,
+		checker: check.Answered{}, code: check.CodeNoAnswer,
+		record: func(disconnected int64) history.History {
+			h := formedCluster(nil, wireRequest(40_000, "s", "", history.Message{}))
+			h.Conns = []history.Conn{{Client: "w", At: 5 * sec, State: "disconnected", Err: "nats: stale connection"},
+				{Client: "w", At: 5*sec + disconnected, State: "reconnected"}}
+			return h
 		},
 	}}
 }

@@ -157,7 +157,7 @@ func (c Trimmed) view(s *ledger.Stream) (Checker, *history.History, error) {
 			return acked(op, target, writes...) && slices.ContainsFunc(s.ByValue[op.Value], mayBeGone)
 		}, timeOut)
 	}
-	readBack, err := drained(h, target)
+	readBack, err := finalContents(h, target, drained)
 	if err != nil {
 		return nil, nil, err
 	}

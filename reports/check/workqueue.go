@@ -82,7 +82,7 @@ func (c WorkQueue) headline(r Result) Headline {
 }
 
 func (c WorkQueue) judge(h *history.History) (judgement, error) {
-	rb, err := drained(h, c.Target)
+	rb, err := finalContents(h, c.Target, drained)
 	if err != nil {
 		return judgement{}, err
 	}

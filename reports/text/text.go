@@ -6,6 +6,7 @@ import (
 	"math"
 	"regexp"
 	"strconv"
+	"strings"
 	"unicode/utf8"
 )
 
@@ -51,12 +52,16 @@ func Duration(ns int64) string {
 // Stamp is a time of the record for people.
 func Stamp(ns int64) string { return fmt.Sprintf("+%.3fs", float64(ns)/1e9) }
 
-// Ellipsis cuts s to n characters.
+// Ellipsis cuts s to at most n characters. It cuts between words, unless that would remove a quarter of the text.
 func Ellipsis(s string, n int) string {
 	if utf8.RuneCountInString(s) <= n {
 		return s
 	}
-	return string([]rune(s)[:max(0, n-1)]) + "…"
+	kept := string([]rune(s)[:max(0, n-1)])
+	if i := strings.LastIndexAny(s[:len(kept)+1], " \n"); i > len(kept)*3/4 {
+		kept = strings.TrimRight(kept[:i], " \n")
+	}
+	return kept + "…"
 }
 
 var leadingDate = regexp.MustCompile(`^(time=|\[)?\d{4}[-/]\d\d[-/]\d\d[ T]\d\d:\d\d:[-+:.,\dZ]+\]? +`)

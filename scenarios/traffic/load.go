@@ -99,7 +99,8 @@ func writers(p *engine.Plan, orders *workload.Streams) []workload.Workload {
 
 // Orders is publishers on OrdersStream.
 func Orders() *workload.Streams {
-	return &workload.Streams{Target: OrdersStream, Publishers: Publishers, Rate: PublishRate, PayloadBytes: PayloadBytes}
+	return &workload.Streams{Target: OrdersStream, Publishers: Publishers, Rate: PublishRate, PayloadBytes: PayloadBytes,
+		SparesOutages: true}
 }
 
 // KV is clients that put, compare-and-set and read keys of OrdersBucket.

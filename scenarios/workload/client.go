@@ -9,6 +9,7 @@ import (
 	"math/rand/v2"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/nats-io/nats.go"
@@ -47,6 +48,8 @@ type Client struct {
 	repeats bool
 	noRetry bool // a stock client does without the retries of nats.go
 	calls   callTracker
+	// failingSince is the time in the history since which the publishes of [Streams] have failed, or 0.
+	failingSince atomic.Int64
 
 	mu        sync.Mutex
 	node      string             // the node that it is connected to; "" for none

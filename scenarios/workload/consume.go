@@ -270,14 +270,24 @@ func (w *PullConsumer) pull(ctx context.Context, c *Client, cons *jetstream.Cons
 	if err != nil {
 		return err
 	}
+	pull := history.Pull{Target: w.Target, Consumer: w.name, Asked: asked}
 	for m := range batch.Messages() {
+		pull.Messages++
 		handle(m, asked)
 	}
 	if ctx.Err() == nil {
 		err = batch.Error()
 	}
+	c.recordPull(pull, err)
 	c.recordCallResult(callPull, w.Target, err)
 	return err
+}
+
+// recordPull records a pull request that has just ended with err.
+func (c *Client) recordPull(p history.Pull, err error) {
+	p.Client = c.Name
+	p.TimedOut = errors.Is(err, jetstream.ErrNoHeartbeat) || errors.Is(err, errTimeout)
+	c.env.Recorder.Pull(p)
 }
 
 func (w *PullConsumer) delivery(c *Client, m jetstream.Msg) history.Delivery {

@@ -93,17 +93,21 @@ func (w *follower) readOn(ctx context.Context, c *Client, i int, patience time.D
 		w.began[i] = c.env.Recorder.Now()
 	}
 	for n := uint64(0); ; {
+		pull := history.Pull{Target: w.target, Asked: c.env.Recorder.Now()}
 		batch, err := cons.Fetch(followBatch, jetstream.FetchContext(ctx), jetstream.FetchHeartbeat(heartbeat))
 		if err != nil {
 			return fmt.Errorf("pull: %w", err)
 		}
 		for m := range batch.Messages() {
 			n++
+			pull.Messages++
 			c.recordCallResult(callPull, w.target, nil)
 			if err := w.record(c, i, n, m); err != nil {
+				c.recordPull(pull, nil)
 				return err
 			}
 		}
+		c.recordPull(pull, batch.Error())
 		if err := batch.Error(); err != nil {
 			c.recordCallResult(callPull, w.target, err)
 			return fmt.Errorf("next: %w", err)

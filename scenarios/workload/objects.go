@@ -201,6 +201,8 @@ func originsFirst(objects []Object) []Object {
 type Origin struct {
 	Name string
 	API  string // the prefix of its JetStream API; "" in the same account and domain
+	// Consumer is the origin's durable consumer that the copy reads; "" if the server creates one.
+	Consumer string
 }
 
 // Origins lists the streams that the object copies.
@@ -209,15 +211,19 @@ func (o Object) Origins() (all []Origin) {
 		return nil
 	}
 	for _, s := range append(slices.Clone(o.StreamConfig.Sources), o.StreamConfig.Mirror) {
-		switch {
-		case s == nil:
-		case s.External != nil:
-			all = append(all, Origin{s.Name, s.External.APIPrefix})
-		case s.Domain != "":
-			all = append(all, Origin{s.Name, "$JS." + s.Domain + ".API"})
-		default:
-			all = append(all, Origin{Name: s.Name})
+		if s == nil {
+			continue
 		}
+		origin := Origin{Name: s.Name}
+		if s.External != nil {
+			origin.API = s.External.APIPrefix
+		} else if s.Domain != "" {
+			origin.API = "$JS." + s.Domain + ".API"
+		}
+		if s.Consumer != nil {
+			origin.Consumer = s.Consumer.Name
+		}
+		all = append(all, origin)
 	}
 	return all
 }

@@ -266,7 +266,7 @@ func (o *observer) probe(ctx context.Context, subjects []string) []string {
 
 // sendProbe sends one probe, and returns nil if the response came from the observed stream.
 func (o *observer) sendProbe(ctx context.Context, to string) error {
-	o.c.allowDenial(to) // a permission violation for a probe is not recorded as a refusal
+	o.c.AllowDenial(to) // a permission violation for a probe is not recorded as a refusal
 	m, err := o.c.nc.RequestMsgWithContext(ctx,
 		&nats.Msg{Subject: to, Header: nats.Header{jetstream.ExpectedStreamHeader: {probeToken}}})
 	if err != nil {

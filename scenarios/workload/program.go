@@ -21,6 +21,16 @@ func (e *Env) Dial(ctx context.Context, name string, urls []string) (*nats.Conn,
 		NATS: append(login, nats.ReconnectBufSize(nats.DefaultReconnectBufSize))})
 }
 
+// Nak asks for the immediate redelivery of messages that a user's program has received with the given ack subjects.
+func (c *Client) Nak(ackSubjects []string) error {
+	for _, subject := range ackSubjects {
+		if err := c.nc.Publish(subject, []byte("-NAK")); err != nil {
+			return err
+		}
+	}
+	return c.nc.Flush()
+}
+
 // Messages reads a whole stream from the stream leader. It uses no consumer, so it does not remove messages from a
 // work queue or interest stream. It fails if the stream changes during the read.
 func (c *Client) Messages(ctx context.Context, stream string) ([]jetstream.RawStreamMsg, error) {

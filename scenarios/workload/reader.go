@@ -334,9 +334,14 @@ func (r *reader) fetch(ctx context.Context, request pullRequest, receive func(ar
 	if err := r.c.nc.PublishRequest(r.c.api("CONSUMER.MSG.NEXT."+r.Stream+"."+r.Consumer), sub.Subject, body); err != nil {
 		return err
 	}
+	pull := history.Pull{Target: r.target(), Consumer: r.Consumer, NoWait: request.NoWait,
+		Expires: int64(request.Expires), Asked: sentAt}
+	var gaveUp error // why the client stopped waiting, if it did
+	defer func() { r.c.recordPull(pull, gaveUp) }()
 	for range request.Batch {
 		m, err := sub.NextMsgWithContext(pullCtx)
 		if err != nil {
+			gaveUp = context.Cause(pullCtx)
 			return err
 		}
 		a, ok := r.newArrival(m, "pull")
@@ -350,6 +355,7 @@ func (r *reader) fetch(ctx context.Context, request pullRequest, receive func(ar
 			return fmt.Errorf("status %s: %s", status, m.Header.Get("Description"))
 		}
 		r.lastResponseAt.Store(sentAt)
+		pull.Messages++
 		a.Asked = sentAt // when the pull was sent
 		r.pinID = m.Header.Get(pinHeader)
 		receive(a)

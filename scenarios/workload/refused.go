@@ -156,8 +156,8 @@ func (k callKey) isRefusedBy(api *jetstream.APIError, previous callStatus) bool 
 	return api.Code == http.StatusBadRequest
 }
 
-// allowDenial marks a subject as optional, so that a permission violation on it is not recorded as a refusal.
-func (c *Client) allowDenial(subject string) {
+// AllowDenial marks a subject as optional, so that a permission violation on it is not recorded as a refusal.
+func (c *Client) AllowDenial(subject string) {
 	c.calls.mu.Lock()
 	defer c.calls.mu.Unlock()
 	if !slices.Contains(c.calls.optional, subject) {

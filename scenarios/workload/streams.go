@@ -23,6 +23,7 @@ const (
 	publishAttempts = 3
 	retryBase       = 100 * time.Millisecond
 	retryLimit      = time.Second
+	longOutage      = time.Second      // longer than all retries of one message
 	createWait      = 60 * time.Second // for a stream or consumer to exist and all its replicas to be current
 	createEvery     = 200 * time.Millisecond
 	repeatAfter     = 100 * time.Millisecond // at least; at most repeatWithin
@@ -61,6 +62,10 @@ type Streams struct {
 	// Incompressible pads payloads with pseudo-random bytes. The usual padding compresses so well that the snapshot
 	// of a large stream is tiny.
 	Incompressible bool
+	// SparesOutages makes a publisher whose publishes have failed for a second stop retrying the attempts that are known
+	// to have had no effect. Those retries cannot cause a duplicate, and triple the load just when the nodes restart.
+	// New messages keep probing the cluster, so Rate must be high enough to time its recovery.
+	SparesOutages bool
 
 	subjects   *subjectRotation
 	subject    func(c *Client, i, n int) string  // of the n-th message of publisher i; nil for the rotation
@@ -172,24 +177,35 @@ func (w *Streams) Run(ctx context.Context, e *Env) error {
 	})
 }
 
-// publishWithRetries repeats a message until it is acknowledged, the attempts are used up, or the run
-// ends.
+// publishWithRetries repeats a message until it is acknowledged, the attempts are used up, or the run ends.
 func (w *Streams) publishWithRetries(ctx context.Context, c *Client, subject, id string) (acked bool) {
 	rng := c.RandFor(id)
 	for k := range publishAttempts {
 		if k > 0 && (w.neverRetry || !await.Sleep(ctx, pace.Backoff(rng, retryBase, retryLimit, k))) {
 			return false
 		}
-		if w.publish(ctx, c, subject, id) {
+		outcome := w.publish(ctx, c, subject, id)
+		if outcome == history.OK {
+			c.failingSince.Store(0)
 			return true
+		}
+		if w.SparesOutages && k == 0 && outcome == history.Failed && c.failingFor() > longOutage {
+			return false
 		}
 	}
 	return false
 }
 
-func (w *Streams) publish(ctx context.Context, c *Client, subject, id string) (acked bool) {
+// failingFor notes that a publish has failed, and returns how long the client's publishes have been failing.
+func (c *Client) failingFor() time.Duration {
+	now := c.env.Recorder.Now()
+	c.failingSince.CompareAndSwap(0, now)
+	return time.Duration(now - cmp.Or(c.failingSince.Load(), now)) // another publish may just have succeeded
+}
+
+func (w *Streams) publish(ctx context.Context, c *Client, subject, id string) history.Outcome {
 	m, op := w.message(subject, id)
-	return c.Do(ctx, op, w.Timeout, func(ctx context.Context) error { return c.store(ctx, op, w.Target, m) }) == history.OK
+	return c.Do(ctx, op, w.Timeout, func(ctx context.Context) error { return c.store(ctx, op, w.Target, m) })
 }
 
 // message has its id in a header, and at the start of its payload.

@@ -40,6 +40,19 @@ type Workload interface {
 	Close()
 }
 
+// DrainsInAnyOrder reports whether the Drain of w neither needs nor affects the Drain of another such workload. Other
+// workloads must be drained in the order of their start: a [Copy], for example, after those that write to its origins.
+func DrainsInAnyOrder(w Workload) bool {
+	if s, ok := w.(*scoped); ok {
+		w = s.Workload
+	}
+	switch w.(type) {
+	case *Streams, *KV, *Control, *Appends, *WorkQueue, *OrderedConsumer, *Watcher, *Described:
+		return true
+	}
+	return false
+}
+
 // Env is what the workloads of a run share.
 type Env struct {
 	Cluster  cluster.Cluster

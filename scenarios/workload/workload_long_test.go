@@ -34,7 +34,7 @@ func TestWorkloads(t *testing.T) {
 		&workload.PullConsumer{}, &workload.OrderedConsumer{}, &workload.Watcher{},
 		&workload.Subscribers{Clients: 3}, &workload.Senders{Clients: 3, Rate: 20},
 		&workload.Responders{Clients: 3}, &workload.Requesters{Clients: 3, Rate: 20, Timeout: 2 * time.Second},
-		&workload.WorkQueue{Rate: 10, Repeat: 0.3}, &workload.Appends{Rate: 10}, &sampler.Health{Hz: 12},
+		&workload.WorkQueue{Rate: 10, Repeat: 0.3}, &workload.Appends{Rate: 10}, &sampler.Health{Hz: sampler.Uniform(12)},
 		&workload.Described{Streams: []string{"ORDERS", "JOBS", "LEDGER"}},
 	}
 	setUp(ctx, t, b, ws...)

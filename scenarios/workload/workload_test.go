@@ -1,8 +1,11 @@
 package workload_test
 
 import (
+	"cmp"
 	"context"
 	"errors"
+	"maps"
+	"slices"
 	"sync"
 	"testing"
 	"time"
@@ -158,5 +161,44 @@ func TestPausedNode(t *testing.T) {
 		if o.Outcome == history.Unknown && (o.Err != "timeout" && o.Err != "disconnected" || o.Complete < paused) {
 			t.Errorf("got %+v, want a timeout or a disconnect after the pause at %d", o, paused)
 		}
+	}
+}
+
+func TestPublishersStopRetryingInALongOutage(t *testing.T) {
+	t.Parallel()
+	ctx, b := newTestbed(t, 1)
+	node := b.env.Cluster.Nodes()[0]
+	b.start(ctx, t, node)
+	ws := []workload.Workload{&workload.Streams{Publishers: 1, Rate: 40, SparesOutages: true}}
+	setUp(ctx, t, b, ws...)
+	const late = int64(2 * time.Second) // after the first refused attempt
+	var early, afterLate map[string]int // attempts by message, divided by the time of the first one
+	countAttempts := func(h *history.History) {
+		early, afterLate = map[string]int{}, map[string]int{}
+		var outageAt int64
+		for _, op := range h.Ops {
+			if op.Outcome != history.Failed {
+				continue
+			}
+			outageAt = cmp.Or(outageAt, op.Invoke)
+			if early[op.Value] > 0 || op.Invoke < outageAt+late {
+				early[op.Value]++
+			} else {
+				afterLate[op.Value]++
+			}
+		}
+	}
+	run(ctx, t, b, ws, func() {
+		b.awaitOK(ctx, t, history.Publish, 1)
+		kill(ctx, t, node)
+		eventually(ctx, t, "messages late in the outage", func() bool {
+			b.env.Recorder.Last(countAttempts)
+			return len(afterLate) >= 40
+		})
+	})
+	most := func(attempts map[string]int) int { return slices.Max(slices.Collect(maps.Values(attempts))) }
+	if most(early) < 2 || most(afterLate) != 1 {
+		t.Errorf("messages had up to %d attempts early in the outage and %d later; want several, and then 1", most(early),
+			most(afterLate))
 	}
 }

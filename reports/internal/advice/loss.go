@@ -2,6 +2,7 @@ package advice
 
 import (
 	"cmp"
+	"encoding/json"
 	"fmt"
 	"slices"
 	"strings"
@@ -34,6 +35,47 @@ func (f Failure) Suspects() (names []string) {
 		}
 	}
 	return sortedUnique(names)
+}
+
+// Unavoidable reports whether the failure is a loss that the stream's configuration cannot survive on any server, such
+// as that of a memory stream whose nodes were all killed.
+func (f Failure) Unavoidable() bool {
+	if !f.Loss {
+		return false
+	}
+	var model check.JetStream
+	if f.Spec.Checker != model.Name() {
+		return !slices.ContainsFunc(f.Result.OtherCodes, isIndependentOfLoss) && f.hasLossCause() &&
+			f.atLastWitness().hasLossCause()
+	}
+	_ = json.Unmarshal(f.Spec.Params, &model) // the checker has already validated them
+	if !model.NoLoss {                        // the model has allowed the unavoidable losses already
+		return false
+	}
+	model.NoLoss = false
+	return check.Judge(model, f.History).Verdict != check.Fail
+}
+
+func (f Failure) hasLossCause() bool {
+	return slices.ContainsFunc(f.streams(), func(s *stream) bool { return len(f.lossCauses(s)) > 0 })
+}
+
+// atLastWitness returns the failure with only its latest evidence. A fault does not explain a message that was written
+// and lost after that fault.
+func (f Failure) atLastWitness() Failure {
+	for _, w := range slices.Concat(f.Result.Witnesses, f.Result.Further) {
+		if w.At > f.At {
+			f.At, f.Result.Witnesses = w.At, []check.Witness{w}
+		}
+	}
+	return f
+}
+
+// isIndependentOfLoss reports whether a failure code needs another cause than a loss. A stream that has lost its
+// messages also uses their sequences again.
+func isIndependentOfLoss(code string) bool {
+	reusesSequences := []string{check.CodeWrongSequence, check.CodeReordered, check.CodeRevReused, check.CodeRevOrder}
+	return check.Spec{}.Harm(check.Result{Code: code}) != check.HarmLost && !slices.Contains(reusesSequences, code)
 }
 
 // destructiveTraits returns the fault traits that can make a replica of the stream lose messages.

@@ -16,8 +16,9 @@ import (
 //
 // Faults overlap, so the time alone would blame unrelated ones, such as the kill of a dashboard for an order that a
 // worker lost. A fault on an instance is therefore a candidate only if that instance may be involved, or if the fault
-// hit the event's message. Faults on servers are candidates regardless. There are two exceptions: if the checker has
-// identified the fault, it is the only candidate, and if no instance can be linked to the event, all faults are.
+// hit the event's message. Faults on servers and on dependencies are candidates regardless. There are two exceptions:
+// if the checker has identified the fault, it is the only candidate, and if no instance can be linked to the event, all
+// faults are.
 //
 // The choice is a heuristic that affects only the wording of a report, never a verdict.
 //
@@ -85,6 +86,11 @@ func (t *timeline) isInspection(f Finding, at int64) bool {
 		_, ok := e.Metadata()
 		return ok
 	}
+	// A script's author has put the step after the fault whose effect it tests, so that fault is the one to name.
+	ofScript := func(e history.Event) bool { return e.At == at && e.Data[check.FigureStep] != nil }
+	if slices.ContainsFunc(h.Events, ofScript) {
+		return false
+	}
 	// Measurements, descriptions of a stream, read-backs (Drains) and reports of replicas are all inspections.
 	return f.Spec.Checker == check.Measured{}.Name() ||
 		slices.ContainsFunc(h.Events, described) ||
@@ -107,12 +113,13 @@ func (t *timeline) faultBehindSkip(f Finding, e *event) *history.FaultRun {
 	return nil
 }
 
-// faultsAffecting returns the faults on servers, on the given instances, or on a record in trail.
+// faultsAffecting returns the faults on servers, on dependencies such as a database, on the given instances, or on a
+// record in trail.
 func (t *timeline) faultsAffecting(instances []string, trail []*history.Traffic) []history.FaultRun {
 	// A name that is not an instance is a server.
 	concerned := func(name string) bool { return !t.flows.instances[name] || slices.Contains(instances, name) }
 	return slices.DeleteFunc(slices.Clone(t.faults), func(f history.FaultRun) bool {
-		if len(f.Nodes) == 0 || slices.ContainsFunc(f.Nodes, concerned) {
+		if len(f.Nodes) == 0 || slices.ContainsFunc(f.Nodes, concerned) || conduct.HitsDependency(f, t.flows.dependencies) {
 			return false
 		}
 		return !slices.ContainsFunc(trail, func(x *history.Traffic) bool { return hitRecord(f, x) })

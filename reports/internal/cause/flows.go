@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/unibus/unibus/reports/history"
+	"github.com/unibus/unibus/reports/internal/conduct"
 )
 
 // This file infers from the traffic which instances use which streams, and which instances depend on
@@ -20,10 +21,12 @@ type flow struct{ instance, stream, family, consumer string }
 type flows struct {
 	sent, received map[flow]bool
 	instances      map[string]bool // every instance, even if it has no flow
+	dependencies   map[string]bool // the instances that never use NATS, such as a database
 }
 
 func flowsOf(h *history.History) flows {
-	all := flows{sent: map[flow]bool{}, received: map[flow]bool{}, instances: map[string]bool{}}
+	all := flows{sent: map[flow]bool{}, received: map[flow]bool{}, instances: map[string]bool{},
+		dependencies: conduct.Dependencies(h)}
 	for _, x := range h.Traffic {
 		all.instances[x.Instance] = true
 		switch x.Kind {

@@ -127,7 +127,9 @@ type Run struct {
 	streams         map[string]*history.State
 	consumers       map[consumer]*history.State
 	faults          spans
-	unstablePeriods spans // the faults, each extended by semantics.AppAftermath
+	unstablePeriods spans           // the faults, each extended by semantics.AppAftermath
+	dependencies    map[string]bool // see [Dependencies]
+	outages         spans           // the faults on dependencies
 	deliveries      []*delivery
 	acksInFaults    map[*traffic]*traffic // delivery -> its ack, nak or term, if sent during a fault
 	messageFaults   []history.FaultRun    // faults that hit one message; Decided is that record's time
@@ -170,8 +172,12 @@ func New(h *history.History, gracePeriod time.Duration) *Run {
 		r.end = x.At
 		r.truncated = x.Kind == history.AppFull
 	}
+	r.dependencies = Dependencies(h)
 	for _, f := range history.Faults(h) {
 		began := f.Decided // when the harness decided to inject it
+		if HitsDependency(f, r.dependencies) {
+			r.outages = append(r.outages, between(began, f.Until()))
+		}
 		r.faults = append(r.faults, between(began, f.Until()))
 		r.unstablePeriods = append(r.unstablePeriods, between(began, f.Until()+semantics.AppAftermath))
 		// A fault on a single message is decided and takes effect at the same instant.
@@ -180,6 +186,7 @@ func New(h *history.History, gracePeriod time.Duration) *Run {
 		}
 	}
 	r.faults = r.faults.Merged()
+	r.outages = r.outages.Merged()
 	r.unstablePeriods = r.unstablePeriods.Merged()
 	r.findProcesses()
 	r.findDeliveries()

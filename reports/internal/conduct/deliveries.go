@@ -167,8 +167,7 @@ func (r *Run) publishWaits() spansByInstance {
 	times := spansByInstance{}
 	streamOf := r.streamFinder()
 	for _, x := range r.records(history.AppPublish) {
-		// A stream's refusal is a normal answer to a conditional publish, such as one that expects a last sequence.
-		answered := confirmed(x) || x.Conditional && x.Stream != ""
+		answered := confirmed(x) || x.Conditional && x.Stream != "" // a refusal is a normal answer to a conditional publish
 		slow := x.Done-x.At > semantics.AppKeptWaiting
 		wantsAck := x.Reply
 		if wantsAck && (!answered || slow) && streamOf(x) != "" {

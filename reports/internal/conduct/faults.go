@@ -48,10 +48,10 @@ func (r *Run) faultTimesFor(instance string, after int64) (times spans) {
 	return times.Merged()
 }
 
-// affects reports whether a fault was injected into the given instance or into the cluster, and was not a no-op. A
-// fault's Nodes may name servers or instances.
+// affects reports whether a fault was injected into the given instance, a dependency or the cluster, and was not a
+// no-op. A fault's Nodes may name servers or instances.
 func (r *Run) affects(f history.FaultRun, instance string) bool {
-	isInstance := func(name string) bool { return r.processes[name] != nil }
-	onOthers := slices.ContainsFunc(f.Nodes, isInstance) && !slices.Contains(f.Nodes, instance)
+	isClient := func(name string) bool { return r.processes[name] != nil && !r.dependencies[name] }
+	onOthers := slices.ContainsFunc(f.Nodes, isClient) && !slices.Contains(f.Nodes, instance)
 	return !onOthers && !f.Noop
 }

@@ -68,8 +68,12 @@ func (r *Run) lastFinishedTimes(printed map[string]uint64, carriers map[string][
 
 // effectLostAt returns when the effect of a delivery was lost, for effects that only a verify command can
 // see. The history does not show how long the work takes. The end of the process is blamed, unless the
-// worker finished later requests or had a full grace period.
+// worker finished later requests or had a full grace period, or a dependency such as its database was down when it
+// answered.
 func (r *Run) effectLostAt(delivery *traffic, lastFinished map[*process]int64) int64 {
+	if answer := r.acksInFaults[delivery]; answer != nil && r.outages.Contain(answer.At) {
+		return answer.At
+	}
 	process := r.processOf(delivery)
 	overtaken := lastFinished[process] > delivery.At+slowAckThreshold
 	if process.endedBy == "" || overtaken || r.hadGracePeriod(delivery.At, process.end) {

@@ -172,9 +172,14 @@ func (r *Run) streamFinder() func(*traffic) string {
 	}
 }
 
-// messages returns the messages published to streams, in order of their first attempts. It leaves out
-// publishes that expect a last sequence or belong to a batch, because a refusal is a normal outcome for
-// them.
+// conflicted reports whether a stream has refused a conditional publish, which expects a last sequence. That is a
+// normal answer: the application learns that another write came first, and may rightly decide not to publish after all.
+func conflicted(x *traffic) bool {
+	return x.Conditional && x.Outcome == history.Failed && x.Stream != ""
+}
+
+// messages returns the messages published to streams, in order of their first attempts. It leaves out conflicted
+// publishes.
 func (r *Run) messages() (published []*message) {
 	type id struct{ stream, id string }
 	var byContent orderedMap[content, equalMessages]
@@ -183,7 +188,7 @@ func (r *Run) messages() (published []*message) {
 	contentOf := r.contentFinder()
 	for _, x := range r.records(history.AppPublish) {
 		stream := streamOf(x)
-		if stream == "" || x.Conditional {
+		if stream == "" || conflicted(x) {
 			continue
 		}
 		m := byID[id{stream, x.MsgID}]

@@ -145,7 +145,7 @@ type delegations struct {
 	beforeReportedFailure spansByInstance // the time before each failure that an instance reported
 	holdingUnacked        spansByInstance // when an instance held a delivery that it did not ack
 	requests              requests
-	lastConfirmedAt       map[content]int64 // by subject family and request value
+	lastAnsweredAt        map[content]int64 // the last confirmed or conflicted publish; see noteAnswered
 	callers               []*traffic        // the [history.AppCalled] records
 	// The subject families that are published to only on behalf of a NATS request, a delivery or a
 	// driver.
@@ -157,10 +157,10 @@ func (r *Run) delegations(messages []*message) delegations {
 	answering := spansByInstance{} // by instance, when it was handling a NATS request
 	working := spansByInstance{}   // by instance, when it held a delivery
 	evidence.requests = r.requests()
-	evidence.lastConfirmedAt = map[content]int64{}
+	evidence.lastAnsweredAt = map[content]int64{}
 	for _, x := range r.records(history.AppPublish) {
-		if len(x.Values) > 0 && confirmed(x) {
-			evidence.lastConfirmedAt[content{subject: x.Family(), key: x.Values[0]}] = x.At
+		if confirmed(x) || conflicted(x) {
+			evidence.noteAnswered(x)
 		}
 	}
 	for i := range r.history.Ops {
@@ -214,10 +214,22 @@ func familiesWithin(messages []*message, times spansByInstance) map[string]bool 
 	return families
 }
 
-// resent reports whether a later confirmed publish on the subject family carried the request value of
-// x, even with different content.
+// noteAnswered notes the time of x under each key by which a failed publish can find x as its successor.
+func (d delegations) noteAnswered(x *traffic) {
+	if len(x.Values) > 0 {
+		d.lastAnsweredAt[content{subject: x.Family(), key: x.Values[0]}] = x.At
+	}
+	if x.Conditional {
+		d.lastAnsweredAt[content{subject: x.Subject, digest: x.Digest}] = x.At
+		d.lastAnsweredAt[content{subject: x.Subject}] = x.At
+	}
+}
+
+// resent reports whether a later answered publish on the subject family carried the request value of x, even with
+// different content. For a conditional x, the same content counts too, because a conflict answers a retry.
 func (d delegations) resent(x *traffic) bool {
-	return len(x.Values) > 0 && d.lastConfirmedAt[content{subject: x.Family(), key: x.Values[0]}] > x.At
+	return len(x.Values) > 0 && d.lastAnsweredAt[content{subject: x.Family(), key: x.Values[0]}] > x.At ||
+		x.Conditional && d.lastAnsweredAt[content{subject: x.Subject, digest: x.Digest}] > x.At
 }
 
 // caller names the services that may have been told of the failure of x, or returns "". A record in d.callers says that
@@ -238,6 +250,9 @@ func (d delegations) whyNoRetryNeeded(m *message) string {
 	switch x := m.last(); {
 	case isBucketSubject(x):
 		return "The value may have been outdated by then."
+	// A writer that expects a sequence reads the stream again before it retries, and may then compute another message.
+	case x.Conditional && len(x.Values) == 0 && d.lastAnsweredAt[content{subject: x.Subject}] > x.At:
+		return "A later publish with an expected sequence may have replaced it."
 	case d.beforeReportedFailure[x.Instance].Contain(x.At):
 		return "The application reported a failure."
 	// Without a request value, only the time can link the publish to a failed request.

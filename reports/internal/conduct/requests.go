@@ -288,7 +288,9 @@ func (r *Run) compareEffects(rep *Report, printed map[string]uint64, driver stri
 		}
 		rep.Examined++
 		if printed[value] == 0 {
-			if missing.Fix == "" {
+			if missing.Fix == "" && r.neverAcked(carriers[value]) {
+				missing.Fix = lookAtGivenUp
+			} else if missing.Fix == "" {
 				missing.Fix = calls.fixForMissing(carriers, req.accepted)
 			}
 			report(missing, req.accepted, "is missing from the output of 'verify'.")
@@ -297,6 +299,15 @@ func (r *Run) compareEffects(rep *Report, printed map[string]uint64, driver stri
 	rep.Summary = fmt.Sprintf("%s accepted, and each took effect %s. %s not accepted.",
 		text.Count(rep.Examined, "{request was|requests were}"), strings.ReplaceAll(string(expect), "-", " "),
 		text.Count(refused, "{was|were}"))
+}
+
+// neverAcked reports whether the last of a value's carriers is a delivery that needed an ack, and that the application
+// rejected or left unanswered.
+func (r *Run) neverAcked(carriers []*traffic) bool {
+	return len(carriers) > 0 && slices.ContainsFunc(r.deliveries, func(d *delivery) bool {
+		return d.traffic == carriers[len(carriers)-1] && r.ackWait(consumerOf(d.traffic)) > 0 &&
+			!d.answeredWith(history.SaidAck)
+	})
 }
 
 // lastSeen returns where a request's value was last seen. If that is an acked publish, the place has no
@@ -339,6 +350,8 @@ func (calls requests) fixForMissing(carriers map[string][]*traffic, op *history.
 		return fixAckAfterCommit
 	case records[len(records)-1].Seq > 0: // a stream stored it, but it was never delivered
 		return fixDurable
+	case slices.ContainsFunc(records, func(x *traffic) bool { return x.Kind == history.AppDeliver && x.Stream != "" }):
+		return fixAckAfterResult // a worker received it, and the publish of its result failed
 	}
 	return fixAcceptLast
 }

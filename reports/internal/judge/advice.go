@@ -19,6 +19,7 @@ func addAdvice(p *reports.Proof, h *history.History) {
 		if failure, ok := adviceInput(p.Evidence.Build, r, h); ok {
 			p.Claims[i].Result.Fix = failure.Fix()
 			p.Claims[i].Result.Suspects = failure.Suspects()
+			p.Claims[i].Result.Unavoidable = failure.Unavoidable()
 		}
 		for k, w := range r.Result.Warnings {
 			// Package advice handles only failures, so present the warning as one.

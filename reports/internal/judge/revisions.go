@@ -7,6 +7,7 @@ import (
 	"github.com/unibus/unibus/reports"
 	"github.com/unibus/unibus/reports/check"
 	"github.com/unibus/unibus/reports/history"
+	"github.com/unibus/unibus/reports/internal/conduct"
 	"github.com/unibus/unibus/reports/internal/ledger"
 )
 
@@ -104,6 +105,35 @@ var revisions = []revision{{
 	changed: "Removals explain a lack of evidence only if the unmodified history has enough. A message that a " +
 		"vanished mirror or source lacked is checked at the time of the lookup that missed it.",
 	appliesTo: mayExcuseRemovals,
+}, {
+	number: 15,
+	checkers: []check.Checker{check.StreamAccounting{}, check.Appends{}, check.WorkQueue{}, check.KVDurable{},
+		check.Trimmed{}},
+	changed:   "A stream that has vanished has lost its acked writes, although it could not be read back.",
+	appliesTo: hasAbsentStream,
+}, {
+	number: 16,
+	checkers: []check.Checker{check.Trimmed{}, check.Retention{}, check.CatchUp{}, check.ConsumerDelivery{},
+		check.StreamAccounting{}, check.DeliveryGap{}, check.ReplicaAgreement{}},
+	changed: "A mirror or source that reads through a named consumer acks that consumer's messages, and copies only " +
+		"what that consumer selects.",
+	appliesTo: hasCopyWithNamedConsumer,
+}, {
+	number:   17,
+	checkers: []check.Checker{check.JetStream{}},
+	changed: "A refused atomic batch needs a cause, and so does a message with headers that is refused as too large. A " +
+		"confirmed update holds for all settings, and keeps a consumer's state. A consumer's start time also holds on a " +
+		"mirror and after a restart.",
+}, {
+	number:    18,
+	checkers:  []check.Checker{check.Application{}},
+	changed:   "Publishes with an expected sequence, and atomic batches, are checked for losses and duplicates.",
+	appliesTo: hasConditionalPublish,
+}, {
+	number:    19,
+	checkers:  []check.Checker{check.Application{}},
+	changed:   "A fault on a service that does not use NATS, such as a database, may affect every instance.",
+	appliesTo: hasFaultOnDependency,
 }}
 
 // RulesRevision is the value of [reports.Evidence.Rules] that this version writes.
@@ -120,6 +150,37 @@ func mayExcuseRemovals(c reports.Claim, h *history.History) bool {
 	stream := ledger.New(h).Streams[accounting.Target]
 	// Without AsConfigured, the claim requires every message whatever the stream's limits and retention.
 	return accounting.AsConfigured && stream != nil && stream.MayRemoveMessages()
+}
+
+// hasAbsentStream reports whether the cluster said at some time that a stream does not exist.
+func hasAbsentStream(_ reports.Claim, h *history.History) bool {
+	return slices.ContainsFunc(h.Events, func(e history.Event) bool {
+		description, ok := e.Metadata()
+		return ok && description.Status == history.StreamAbsent
+	})
+}
+
+// hasCopyWithNamedConsumer reports whether a mirror or source names the consumer through which it reads its origin.
+func hasCopyWithNamedConsumer(_ reports.Claim, h *history.History) bool {
+	for _, stream := range ledger.New(h).Streams {
+		for _, consumer := range stream.Consumers {
+			if consumer.ReadByCopy {
+				return true
+			}
+		}
+	}
+	return false
+}
+
+func hasConditionalPublish(_ reports.Claim, h *history.History) bool {
+	return slices.ContainsFunc(h.Traffic, func(x *history.Traffic) bool { return x.Conditional })
+}
+
+func hasFaultOnDependency(_ reports.Claim, h *history.History) bool {
+	dependencies := conduct.Dependencies(h)
+	return slices.ContainsFunc(history.Faults(h), func(f history.FaultRun) bool {
+		return conduct.HitsDependency(f, dependencies)
+	})
 }
 
 // RulesChangedFor reports whether the rules of a claim have changed since its bundle was written.
