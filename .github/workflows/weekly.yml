@@ -21,10 +21,9 @@ jobs:
       - if: always()
         uses: actions/upload-artifact@bbbca2ddaa5d8feaa63e36b76fdaad77386f024f # v7.0.0
         with:
-          name: proofs-${{ matrix.target }}
+          name: proofs-${{ matrix.target }}-${{ github.run_attempt }}
           path: proofs
           include-hidden-files: true
-          overwrite: true
           retention-days: 30
   # Packages are built as for a release, and installed on Debian hosts.
   packages:
@@ -53,12 +52,11 @@ jobs:
       - if: always()
         uses: actions/upload-artifact@bbbca2ddaa5d8feaa63e36b76fdaad77386f024f # v7.0.0
         with:
-          name: conformance-${{ matrix.nats || 'go-mod' }}
+          name: conformance-${{ matrix.nats || 'go-mod' }}-${{ github.run_attempt }}
           path: |
             proofs-conformance/report.json
             proofs-conformance/logs
           include-hidden-files: true
-          overwrite: true
           retention-days: 30
   report:
     needs: [harness, packages, conformance]

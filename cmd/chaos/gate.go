@@ -45,9 +45,10 @@ also prints any changes that the 'cost' scenario measured. No policy approves a 
 nats-server lacks known fixes; 'make build' embeds a server that has them.
 
 If a folder has several runs, the gate checks the newest run that planned every required scenario.
-Any failure of the same binary in the folder's journal fails the gate, unless the checked run
-started later and passed that scenario, or the failed run used a different --sync, --file-system or
---previous.
+A newer run of the core scenarios replaces that run if it has another binary, chaos or --previous.
+Any failure of the same binary in the folder's journal stops the gate, unless the checked run
+started later and passed that scenario, or the failed run used a different --sync or --file-system.
+So does an inconclusive result, unless a measured problem of the machine explains it.
 
 With --key only bundles that one of the keys signed ('chaos sign') are accepted. With --sign and
 --statement a gate that passes writes a signed statement about the build. Hosts check it with
@@ -108,8 +109,10 @@ func runGate(w io.Writer, f gateFlags, claims gate.Catalogue, args []string) err
 		return fmt.Errorf("gate: %w", err)
 	}
 	now := time.Now()
-	g := gate.Gate{Policy: in.policy, Catalogue: claims, SetsSync: scenarios.SetsSync, Keys: in.trusted,
-		Baseline: in.baseline, Now: now, CurrentName: scenarios.CurrentName, ResumeCommand: runner.ResumeCommand}
+	g := newGate(in.policy, claims, now)
+	g.Keys = in.trusted
+	g.Baseline = in.baseline
+	g.CompleteCommand = func(run outdir.Run, folder string) string { return runner.GateCommand(run, folder, f.policy) }
 	chosen, err := g.Choose(args)
 	if err != nil {
 		return fmt.Errorf("gate: %w", err)
@@ -140,6 +143,11 @@ func runGate(w io.Writer, f gateFlags, claims gate.Catalogue, args []string) err
 		return fmt.Errorf("gate: write statement: %w", err)
 	}
 	return nil
+}
+
+func newGate(policy gate.Policy, claims gate.Catalogue, now time.Time) gate.Gate {
+	return gate.Gate{Policy: policy, Catalogue: claims, SetsSync: scenarios.SetsSync, Now: now,
+		CurrentName: scenarios.CurrentName, ResumeCommand: runner.ResumeCommand, Successor: runner.Successor}
 }
 
 // gateInputs are the files that the flags name.
@@ -207,17 +215,15 @@ func printDecision(w io.Writer, d gate.Decision, policy gate.Policy) error {
 	list(gate.BadProof, gate.Failed, gate.Inconclusive)
 	b.WriteString(changedCosts(d.Costs))
 	list(gate.Passed)
-	for _, note := range d.Notes {
-		b.WriteString("\nnote: " + text.OneLine(note))
-	}
+	b.WriteString("\n" + noteLines(d.Notes))
 	for _, command := range d.Resume {
-		b.WriteString("\nto go on: " + text.OneLine(command))
+		b.WriteString("to go on: " + text.OneLine(command) + "\n")
 	}
 	if policy.Build == "" && d.Outcome == gate.Passed {
-		b.WriteString("\nnote: this decision applies only to the binary below; use --build to check that it is the " +
-			"binary you deploy")
+		b.WriteString("note: this decision applies only to the binary below; use --build to check that it is the " +
+			"binary you deploy\n")
 	}
-	fmt.Fprintf(&b, "\ngate %s: policy %q, run %s, %s, %s %s %s",
+	fmt.Fprintf(&b, "gate %s: policy %q, run %s, %s, %s %s %s",
 		d.Outcome, d.Policy, d.Run, english.Plural(len(d.Bundles), "bundle", ""), d.Build.Kind, d.Build.Version,
 		d.Build.Digest)
 	for _, name := range slices.Sorted(maps.Keys(d.NotTested)) {
@@ -227,4 +233,14 @@ func printDecision(w io.Writer, d gate.Decision, policy gate.Policy) error {
 		return fmt.Errorf("print: %w", err)
 	}
 	return nil
+}
+
+// noteLines formats the gate's notes. The deploy kit shows the lines that begin with "note: ", and logs them on each
+// host.
+func noteLines(notes []string) string {
+	var lines strings.Builder
+	for _, note := range notes {
+		lines.WriteString("note: " + text.OneLine(note) + "\n")
+	}
+	return lines.String()
 }

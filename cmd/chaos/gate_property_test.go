@@ -13,6 +13,7 @@ import (
 	"unicode"
 
 	"github.com/unibus/unibus/reports"
+	"github.com/unibus/unibus/reports/bundle"
 	"github.com/unibus/unibus/reports/gate"
 	"github.com/unibus/unibus/reports/outdir"
 	"github.com/unibus/unibus/scenarios/runner"
@@ -21,14 +22,14 @@ import (
 // TestNoSequenceOfCommandsHidesAFailure applies random commands to an output folder. After each command it compares
 // the gate's decision with a model that remembers every attempt. The policy requires the scenarios a and b.
 func TestNoSequenceOfCommandsHidesAFailure(t *testing.T) {
-	const sequences, commandsPerSequence = 24, 7
+	const sequences, commandsPerSequence = 32, 8
 	for seed := range uint64(sequences) {
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
 			t.Parallel()
 			m := &gateModel{proofsFolder: newProofsFolder(t), random: rand.New(rand.NewPCG(seed, 0))}
 			m.runAll()
 			commands := []func(){m.runAll, m.rerun, m.rerun, m.rerunOther, m.killRun, m.resume, m.resume, m.soak,
-				m.shardAndMerge, m.pruneAll, m.copyWithoutHidden}
+				m.shardAndMerge, m.pruneAll, m.copyWithoutHidden, m.hang, m.fillDisk, m.upgradeFromDeployed, m.retryJob}
 			for range commandsPerSequence {
 				commands[m.random.IntN(len(commands))]()
 				m.check()
@@ -52,6 +53,8 @@ type modelAttempt struct {
 	run, scenario string
 	failed        bool // with the binary and the settings under test
 	unfinished    bool
+	hung          bool // inconclusive without a measured cause; implies failed
+	fromDeployed  bool // an upgrade from another binary than the usual one
 }
 
 type modelRun struct {
@@ -59,6 +62,8 @@ type modelRun struct {
 	started int // the number of attempts before it
 	planned []string
 	passed  map[string]bool
+	// fromDeployed is set if the run upgrades from another binary than the usual one.
+	fromDeployed bool
 	// mayLackBundles is set once pruning or a copy may have removed some of the run's bundles.
 	mayLackBundles bool
 }
@@ -97,10 +102,12 @@ func (m *gateModel) noteWrite(id string) {
 func (m *gateModel) noteAttempts(id, letters string) {
 	for _, letter := range letters {
 		name, failed := string(unicode.ToLower(letter)), unicode.IsUpper(letter)
-		m.attempts = append(m.attempts, modelAttempt{run: id, scenario: name, failed: failed})
+		attempt := modelAttempt{run: id, scenario: name, failed: failed}
 		if run := m.byID[id]; run != nil {
 			run.passed[name] = !failed
+			attempt.fromDeployed = run.fromDeployed
 		}
+		m.attempts = append(m.attempts, attempt)
 	}
 }
 
@@ -122,6 +129,65 @@ func (m *gateModel) rerunOther() {
 	letter := m.pick("A", "C")
 	m.log("run", letter, "with another binary or sync")
 	m.run(letter, []func(*reports.Evidence){ofAnotherBinary, withAnotherSync}[m.random.IntN(2)])
+}
+
+// hang makes a run whose last scenario is inconclusive, although the machine works.
+func (m *gateModel) hang() {
+	letters := m.pick("ab", "b", "c")
+	m.log("run", letters, "with a hang")
+	id, last := m.runWithInconclusiveEnd(letters, withAHang)
+	m.attempts = append(m.attempts, modelAttempt{run: id, scenario: last, failed: true, hung: true})
+}
+
+// fillDisk makes a run whose last scenario is inconclusive, because another program has filled the disk.
+func (m *gateModel) fillDisk() {
+	letters := m.pick("ab", "b", "c")
+	m.log("run", letters, "on a full disk")
+	id, last := m.runWithInconclusiveEnd(letters, onAFullDisk)
+	m.attempts = append(m.attempts, modelAttempt{run: id, scenario: last})
+}
+
+func (m *gateModel) runWithInconclusiveEnd(letters string, cause func(*reports.Evidence)) (id, last string) {
+	run, _ := m.begin(letters)
+	id = run.Info.ID
+	passing, last := letters[:len(letters)-1], letters[len(letters)-1:]
+	m.noteRun(id, run.Scenarios)
+	m.play(run, passing)
+	m.noteAttempts(id, passing)
+	m.play(run, last, cause)
+	m.must(outdir.WriteIndex(m.dir, run.Info))
+	return id, last
+}
+
+func (m *gateModel) upgradeFromDeployed() {
+	letters := m.outcomes(m.pick("ab", "a", "A"))
+	m.log("run", letters, "from the deployed binary")
+	run, _ := m.begin(letters)
+	m.noteRun(run.Info.ID, run.Scenarios)
+	m.byID[run.Info.ID].fromDeployed = true
+	m.play(run, letters, upgradingFromDeployed)
+	m.noteAttempts(run.Info.ID, letters)
+	m.must(outdir.WriteIndex(m.dir, run.Info))
+}
+
+// retryJob runs a CI job twice. The second attempt has the same run ID, and of the folder only the journal.
+func (m *gateModel) retryJob() {
+	first := m.pick("aB", "Ab", "ab")
+	m.log("job", first, "rerun")
+	m.runScenarios(first)
+	entries, err := os.ReadDir(m.dir)
+	m.must(err)
+	m.must(outdir.CollectAttempts(m.dir, m.dir)) // a job's journal has all its attempts, also those of subfolders
+	for _, e := range entries {
+		if e.Name() != outdir.JournalFile {
+			m.must(os.RemoveAll(filepath.Join(m.dir, e.Name())))
+		}
+	}
+	m.runs--
+	run, _ := m.begin("ab")
+	m.play(run, "ab")
+	m.noteAttempts(run.Info.ID, "ab")
+	m.must(outdir.WriteIndex(m.dir, run.Info))
 }
 
 // killRun kills a run in its first or second scenario.
@@ -156,7 +222,15 @@ func (m *gateModel) resume() {
 	letters := m.outcomes(strings.Join(pending, ""))
 	m.log("resume", run.Info.ID, letters)
 	m.noteWrite(run.Info.ID)
-	m.play(run, letters)
+	for _, letter := range strings.Split(letters, "") {
+		// Like the executor, name the inconclusive attempt that this one replaces, if there is one.
+		first, _ := bundle.ReadProof(filepath.Join(m.dir, strings.ToLower(letter)+outdir.StalledSuffix))
+		m.play(run, letter, func(ev *reports.Evidence) {
+			if first.Evidence.Plan.Run == run.Info.ID {
+				ev.Repeats = first.EvidenceDigest
+			}
+		})
+	}
 	m.noteAttempts(run.Info.ID, letters)
 	m.must(outdir.WriteIndex(m.dir, run.Info))
 }
@@ -220,14 +294,17 @@ func (m *gateModel) noteLoss() {
 	}
 }
 
-// check states the rule a second time: a failure stops the gate, unless the judged run started later and passed the
-// same scenario.
+// check states the rule a second time: a failure or a hang stops the gate, unless the judged run started later and
+// passed the same scenario, upgrading from the same binary.
 func (m *gateModel) check() {
 	run := m.judged
-	uncleared := false
+	uncleared, unclearedFailure := false, false
 	for at, a := range m.attempts {
-		cleared := at < run.started && run.passed[a.scenario]
-		uncleared = uncleared || a.failed && !cleared
+		cleared := at < run.started && run.passed[a.scenario] && (run.fromDeployed || !a.fromDeployed)
+		if a.failed && !cleared {
+			uncleared = true
+			unclearedFailure = unclearedFailure || !a.hung
+		}
 	}
 	complete := !slices.ContainsFunc(run.planned, func(name string) bool { return !run.passed[name] })
 
@@ -239,7 +316,7 @@ func (m *gateModel) check() {
 	}
 	if d.Outcome != gate.Passed {
 		expect(uncleared || !complete || run.mayLackBundles, "the gate stops a good build")
-		expect(!uncleared || d.Outcome == gate.Failed || run.mayLackBundles, "the gate does not report a failure")
+		expect(!unclearedFailure || d.Outcome == gate.Failed || run.mayLackBundles, "the gate does not report a failure")
 		return
 	}
 	expect(d.Run == run.id, "the gate passes on another run than "+run.id)

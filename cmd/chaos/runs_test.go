@@ -26,7 +26,8 @@ type proofsFolder struct {
 
 	dir            string
 	runs           int
-	withoutJournal bool // as up to 0.7.0
+	withoutJournal bool            // as up to 0.7.0
+	file           outdir.UserFile // the experiment file that the next attempts run
 }
 
 func newProofsFolder(t *testing.T) *proofsFolder { return &proofsFolder{T: t, dir: t.TempDir()} }
@@ -81,7 +82,7 @@ func (f *proofsFolder) attempt(run outdir.Run, letter rune, finish func(dir stri
 	}
 	planned := reports.Evidence{Scenario: name, Family: name, Build: reports.Build{Digest: digestOfLetter("a")}}
 	describe(&planned)
-	_, err := outdir.RecordAttempt(f.dir, planned, write)
+	_, err := outdir.RecordAttempt(f.dir, planned, f.file, write)
 	f.must(err)
 }
 
@@ -119,6 +120,16 @@ func ofAnotherBinary(ev *reports.Evidence) { ev.Build.Digest = digestOfLetter("b
 
 func withAnotherSync(ev *reports.Evidence) { ev.Build.Sync = "2m" }
 
+// withAHang makes an attempt inconclusive without a measured cause.
+func withAHang(ev *reports.Evidence) { ev.Errors = []string{"the node does not answer"} }
+
+func onAFullDisk(ev *reports.Evidence) {
+	ev.Errors = []string{"the disk is full"}
+	ev.MachineProblem = &reports.MachineProblem{Reason: "the disk is full"}
+}
+
+func upgradingFromDeployed(ev *reports.Evidence) { ev.UpgradedFrom = digestOfLetter("d") }
+
 func (f *proofsFolder) run(letters string, changes ...func(*reports.Evidence)) (notes []string) {
 	run, notes := f.begin(letters)
 	f.play(run, letters, changes...)
@@ -144,6 +155,62 @@ func (f *proofsFolder) reopen(nthNewest int, wantPending string) {
 	f.must(err)
 	if strings.Join(pending, "") != wantPending {
 		f.Fatalf("%q are to run, want %q", pending, wantPending)
+	}
+}
+
+// extend adds scenarios to the newest run, and plays those in played.
+func (f *proofsFolder) extend(letters, played string) {
+	runs, err := outdir.Runs(f.dir)
+	f.must(err)
+	run := runs[0]
+	run.Scenarios = strings.Split(letters, "")
+	run.Plan.Scenarios = slices.Concat(run.Plan.Scenarios, run.Scenarios)
+	_, err = run.Extend(f.dir)
+	f.must(err)
+	f.play(run, played)
+	f.must(outdir.WriteIndex(f.dir, run.Info))
+}
+
+func TestAnExtendedRunIsOneRun(t *testing.T) {
+	t.Parallel()
+	f := newProofsFolder(t)
+	f.run("bc", ofAnotherBinary)
+	f.run("a")
+	f.extend("bc", "b")
+	f.gate(exitInconclusive, "c: The scenario was planned")
+	f.reopen(0, "c")
+	runs, err := outdir.Runs(f.dir)
+	f.must(err)
+	f.play(runs[0], "c")
+	f.gate(0, "run r2, 3 bundles")
+
+	f = newProofsFolder(t)
+	f.run("A")
+	f.extend("b", "b")
+	f.gate(exitFail, "fail          a")
+}
+
+func TestANewerCoreRunOfSomethingElseOutdatesAWholeRun(t *testing.T) {
+	t.Parallel()
+	harness := runner.Harness("").Digest
+	for core, outdates := range map[string]bool{
+		`"build":"","harness":"` + harness + `"`:                      false,
+		`"build":"new","harness":"` + harness + `"`:                   true,
+		`"build":"","harness":"new"`:                                  true,
+		`"build":"","harness":"` + harness + `","inputs":{"x":"new"}`: true,
+	} {
+		f := newProofsFolder(t)
+		f.run("ab")
+		run := outdir.Run{Info: reports.RunInfo{ID: "core"}, Plan: reports.Plan{Run: "core", Scenarios: []string{"a"}},
+			Scenarios: []string{"a"}, Request: []byte(`{"scenarios":"founding",` + core + `}`)}
+		_, err := run.Begin(f.dir)
+		f.must(err)
+		f.play(run, "a")
+		if outdates {
+			f.gate(exitInconclusive, "run --for-gate=")
+		} else {
+			f.gate(exitOK, "run r1")
+		}
 	}
 }
 
@@ -184,8 +251,6 @@ func TestAFailureOfSomethingElseIsOnlyNamed(t *testing.T) {
 	f.gate(exitOK, "failed b with other settings")
 	f.run("C", func(ev *reports.Evidence) { ev.Build.FileSystem = "posix" })
 	f.gate(exitOK, "failed c with other settings")
-	f.run("A", func(ev *reports.Evidence) { ev.UpgradedFrom = digestOfLetter("c") })
-	f.gate(exitOK, "failed a with other settings")
 	f.run("B", ofAnotherBinary)
 	f.gate(exitOK, "Another binary has failed b")
 	f.run("B", func(ev *reports.Evidence) { ev.Doc = reports.WithoutWorkaround + "x" }) // as 'make mutants' does
@@ -209,20 +274,20 @@ func TestTheGateNeverFallsBack(t *testing.T) {
 }
 
 func TestResumingIsNoRetry(t *testing.T) {
-	inconclusive := func(ev *reports.Evidence) { ev.Errors = []string{"the engine is gone"} }
 	interrupted := func(ev *reports.Evidence) { ev.Errors, ev.Interrupted = []string{"interrupted"}, true }
 	f := newProofsFolder(t)
-	run, _ := f.begin("abcdefgh")
+	run, _ := f.begin("abcdefghi")
 	f.play(run, "aB")
 	f.kill(run, 'H', true)
-	f.play(run, "cD", inconclusive)
+	f.play(run, "cD", onAFullDisk)
+	f.play(run, "i", withAHang)
 	f.play(run, "eF", interrupted)
 	f.reopen(0, "ceg")
 	f.gate(exitFail, "fail          h")
 
 	first, err := bundle.ReadProof(filepath.Join(f.dir, "c"+outdir.StalledSuffix))
 	f.must(err)
-	f.play(run, "c", inconclusive, func(ev *reports.Evidence) { ev.Repeats = first.EvidenceDigest })
+	f.play(run, "c", onAFullDisk, func(ev *reports.Evidence) { ev.Repeats = first.EvidenceDigest })
 	f.play(run, "e", interrupted)
 	f.reopen(0, "eg")
 	f.gate(exitFail, "The rerun of c counts")

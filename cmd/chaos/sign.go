@@ -182,7 +182,7 @@ func signPassed(d gate.Decision, policy []byte, key ed25519.PrivateKey, to strin
 		inputs = append(inputs, attest.Resource{Name: filepath.Base(b.Dir), Digest: attest.SHA256(b.Manifest)})
 	}
 	s, err := attest.Gate(attest.Resource{Name: d.Build.Kind, Digest: attest.SHA256(d.Build.Digest)},
-		attest.Resource{URI: "urn:unibus:policy:" + d.Policy, Digest: attest.SHA256(policyDigest)}, inputs, now)
+		attest.Resource{URI: "urn:unibus:policy:" + d.Policy, Digest: attest.SHA256(policyDigest)}, inputs, d.Notes, now)
 	if err != nil {
 		return err
 	}
@@ -204,7 +204,7 @@ func admitCmd() *cobra.Command {
 		Short: "Check that a signed gate statement admits a binary; needs no proofs",
 		Long: `Checks a statement that 'chaos gate --sign' wrote, usually on another machine. The binary is admitted
 if one of the keys signed the statement, the statement is about this binary, and it is not older than
---max-age.
+--max-age. admit also prints the gate's notes, which name any earlier failure of the binary.
 
 Exit code 0: admitted. 1: the statement is genuine, but does not admit this binary. 2: no
 trusted key signed it, or it cannot be read.`,
@@ -244,8 +244,7 @@ func admit(w io.Writer, path, build string, keyPaths []string, maxAge time.Durat
 	case err != nil:
 		return fmt.Errorf("admit: %w", err)
 	}
-	_, err = fmt.Fprintf(w, "admitted: %s passed %s with %s at %s\n", digest, sum.Policy.URI,
-		english.Plural(len(sum.Inputs), "bundle", ""),
-		sum.Time.UTC().Format(time.RFC3339))
+	_, err = fmt.Fprintf(w, "%sadmitted: %s passed %s with %s at %s\n", noteLines(sum.Notes), digest, sum.Policy.URI,
+		english.Plural(len(sum.Inputs), "bundle", ""), sum.Time.UTC().Format(time.RFC3339))
 	return err
 }

@@ -42,7 +42,7 @@ func public(k ed25519.PrivateKey) ed25519.PublicKey { return k.Public().(ed25519
 func gateFile(t testing.TB, k ed25519.PrivateKey) []byte {
 	t.Helper()
 	s, err := attest.Gate(attest.Resource{Name: "membershipd", Digest: attest.SHA256(binary)},
-		attest.Resource{URI: "urn:unibus:policy:deploy"}, nil, made)
+		attest.Resource{URI: "urn:unibus:policy:deploy"}, nil, nil, made)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -75,16 +75,18 @@ type Summary struct {
 	Inputs []Resource `json:"inputAttestations"` // the bundles, by their manifests
 	Result string     `json:"verificationResult"`
 	Levels []string   `json:"verifiedLevels"`
+	// Notes are the gate's remarks, such as an earlier failure of the build. SLSA allows extra fields whose name is a URI.
+	Notes []string `json:"urn:unibus:notes,omitempty"`
 }
 
 // gateVerifier names the program that approved a build. It is a URN, because the project owns no domain or account
 // that a URL could name. Stored approvals may have another identifier.
 const gateVerifier = "urn:unibus:chaos"
 
-// Gate states that a build passed a gate. There is no statement about a gate that did not pass.
-func Gate(build Resource, policy Resource, bundles []Resource, at time.Time) (Statement, error) {
+// Gate states that a build passed a gate, with the gate's notes. There is no statement about a gate that did not pass.
+func Gate(build, policy Resource, bundles []Resource, notes []string, at time.Time) (Statement, error) {
 	s := Summary{Time: at.UTC(), URI: "urn:unibus:" + build.Name, Policy: policy, Inputs: bundles, Result: ResultPassed,
-		Levels: []string{"UNIBUS_GATE_PASSED"}}
+		Levels: []string{"UNIBUS_GATE_PASSED"}, Notes: notes}
 	s.Verifier.ID = gateVerifier
 	return state(SummaryType, s, build)
 }

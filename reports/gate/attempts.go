@@ -16,17 +16,24 @@ import (
 // scenario. It leaves a bundle (a folder with its evidence and its verdict, the proof), and lines in a journal that
 // outlasts the bundle. This file applies the gate's rule to attempts outside the judged run:
 //
-//	A failure of this binary stops the gate, unless the judged run started later and passed that same scenario.
+//	An attempt that counts against this binary stops the gate, unless the judged run started later and passed that same
+//	scenario.
+//
+// An attempt counts against the binary if the journal names the build as its culprit (see [reports.Proof.Culprit]).
+// That covers failures, and also inconclusive results that no measured problem of the machine explains.
 //
 // A rare bug fails a scenario once and passes it the next time. So a passing rerun of the scenario must not outweigh
-// the failure, and neither must a retried shard (one machine's part of a run), a resumed run or a lost bundle. Only a
-// whole new run does, and even then the gate mentions the failure. The run must have started after the failure,
-// because otherwise one could leave a run unfinished, and resume it whenever a scenario fails.
+// the failure, and neither must a retried shard (one machine's part of a run), a retried CI job, a resumed run or a
+// lost bundle. Only a whole new run does, and even then the gate mentions the failure. The run must have started after
+// the failure, because otherwise one could leave a run unfinished, and resume it whenever a scenario fails. An upgrade
+// is the same scenario only if it starts from the same binary.
 //
 // These failures do not stop the gate, and get at most a note:
 //
-//   - a failure of another binary, or under other [journal.Settings], which says nothing about this build;
+//   - a failure of another binary, or with a weaker sync policy or file system, which says nothing about this build;
 //   - a failure of a control, an attempt that is meant to fail to show that the checkers detect a known bug;
+//   - a failure of the user's application;
+//   - a missed expectation of an experiment, once a changed version of its file has passed;
 //   - a failure whose bundle passes under the gate's policy (see [Gate.accepts]).
 //
 // An unfinished attempt gets only a note too. An unreadable bundle stops the gate wherever a failure in it might.
@@ -51,16 +58,15 @@ func (g Gate) judgedRun(d *Decision, c Choice, bundles []judgedBundle, proofs ma
 		run.evidence[b.proof.EvidenceDigest] = true
 		run.startedAt = earliest(run.startedAt, ev.Started)
 	}
-	// The run starts with its first attempt, even if that one left no bundle or was replaced by the retry of a shard.
+	// The run starts with its first attempt, even if that one left no bundle, or if a shard or a CI job was retried
+	// under the same run ID.
 	for _, a := range c.attempts {
 		// Without any bundle, the run's identity has to come from the journal.
 		if len(bundles) == 0 && a.Run.ID == run.id && !a.Control {
 			identity = a.Run
 			run.binary = cmp.Or(run.binary, a.Binary)
 		}
-		// An earlier run may have had the same identity. Its attempts began before notBefore, the recorded start of this
-		// run.
-		if a.Run == identity && a.Binary == run.binary && !a.Started.Before(c.notBefore) {
+		if a.Run == identity && a.Binary == run.binary {
 			run.startedAt = earliest(run.startedAt, a.Started)
 		}
 	}
@@ -97,7 +103,7 @@ func (g Gate) checkAttempts(d *Decision, c Choice, run judgedRun) {
 		}
 		judgedProof := cmp.Or(run.proofs[a.Scenario], run.proofs[g.currentName(a.Scenario)], run.proofOfFile(a.Scenario))
 		earlier := a.Started.Before(run.startedAt)
-		passedSince := earlier && judgedProof != nil && judgedProof.Status == reports.StatusPass
+		passedSince := earlier && clears(judgedProof, a)
 		thisBinary := a.Binary == run.binary
 		otherBinary := a.Binary != "" && !thisBinary // false if the attempt's binary is unknown
 		switch {
@@ -107,21 +113,49 @@ func (g Gate) checkAttempts(d *Decision, c Choice, run judgedRun) {
 			d.add(a.Dir, BadProof, "This bundle cannot be read, and it may contain a failure: %v", a.Unreadable)
 		case a.Outcome == journal.Unfinished:
 			d.note("An attempt at %s is unfinished, so a failure may have gone unrecorded %s", a)
-		case a.Outcome != journal.Failed || a.Control: // no failure of the build
+		case a.Culprit == "" || a.Culprit == reports.CulpritMachine || a.Control: // no failure of the build
 		case !thisBinary:
 			d.note("Another binary has failed %s since %s", a)
+		case a.Culprit == reports.CulpritApplication:
+			d.note("The application did not pass %s, but no claim about the cluster failed %s", a)
+		case c.wasCorrected(a):
+			d.note("This binary failed %s before that file was changed %s", a)
 		case passedSince:
 			d.note("This binary failed %s in an earlier run %s", a)
 		case g.settingsExplain(a, judgedProof, run):
 			d.note("This binary failed %s with other settings %s", a)
 		case !stopped[a.Scenario] && g.accepts(a.Dir):
 			d.note("This binary failed %s in a way that the gate accepts %s", a)
-		default:
+		case a.Outcome == journal.Failed:
 			stopped[a.Scenario] = true
 			d.add(cmp.Or(a.Dir, a.Scenario), Failed, "This binary has failed %s %s. %s %s", a.Scenario, whenAndWhere(a),
-				a.Why, howToPass(judgedProof != nil))
+				a.Why, howToPass(a, judgedProof))
+		default:
+			d.add(cmp.Or(a.Dir, a.Scenario), Inconclusive, "This binary has not passed %s %s, and no measured problem of "+
+				"the machine explains that. %s %s", a.Scenario, whenAndWhere(a), a.Why, howToPass(a, judgedProof))
 		}
 	}
+}
+
+// clears reports whether p, the judged run's proof of the scenario of a, is a pass of the same test. p may be nil.
+func clears(p *reports.Proof, a outdir.Attempt) bool {
+	return p != nil && p.Status == reports.StatusPass && !upgradesFromAnother(a, p)
+}
+
+// upgradesFromAnother reports whether a began with an earlier build that p did not begin with.
+func upgradesFromAnother(a outdir.Attempt, p *reports.Proof) bool {
+	return a.Settings.UpgradedFrom != "" && a.Settings.UpgradedFrom != p.Evidence.UpgradedFrom
+}
+
+// wasCorrected reports whether a only missed what an experiment expected, and the same binary has since passed a
+// changed version of that experiment. A pass of the unchanged file would be a mere retry.
+func (c Choice) wasCorrected(a outdir.Attempt) bool {
+	passesChangedFile := func(later outdir.Attempt) bool {
+		sameExperiment := later.File.Path == a.File.Path && later.Binary == a.Binary
+		changed := later.File.Digest != a.File.Digest
+		return sameExperiment && changed && later.Outcome == journal.Passed && later.Started.After(a.Started)
+	}
+	return a.Culprit == reports.CulpritExperiment && slices.ContainsFunc(c.attempts, passesChangedFile)
 }
 
 // note adds a note about an attempt. format takes the scenario and the result of whenAndWhere.
@@ -143,13 +177,24 @@ func whenAndWhere(a outdir.Attempt) string {
 	return "(" + facts + ")"
 }
 
-// howToPass tells the user how to get past a recorded failure.
-func howToPass(judgedRunHasIt bool) string {
-	if judgedRunHasIt {
-		return "The gate passes only after a whole new run. If you use shards, give that run a different seed or --run-id."
+const afterAWholeNewRun = "The gate passes only after a whole new run, such as 'make chaos SCENARIO=default'. If you " +
+	"use shards or --run-id, give that run a different seed."
+
+// howToPass tells the user how to get past a recorded failure. judgedProof is the judged run's proof of the same
+// scenario, or nil.
+func howToPass(a outdir.Attempt, judgedProof *reports.Proof) string {
+	const otherwise = " If the build did not cause the failure, use a new output folder."
+	switch {
+	case judgedProof == nil && a.Culprit == reports.CulpritExperiment:
+		return "If the file has a mistake, correct it and run it again." + otherwise
+	case judgedProof == nil:
+		return "The checked run does not include that scenario. Include it in a whole new run (pass a scenario file with " +
+			"--regressions)." + otherwise
+	case upgradesFromAnother(a, judgedProof):
+		return fmt.Sprintf("That upgrade began with the binary %s. The gate passes only after a whole new run that "+
+			"upgrades from the same binary (--previous).%s", a.Settings.UpgradedFrom, otherwise)
 	}
-	return "The checked run does not include that scenario. Include it in a whole new run (pass a scenario file with " +
-		"--regressions). If the build did not cause the failure, use a new output folder."
+	return afterAWholeNewRun
 }
 
 // accepts reports whether the bundle in dir passes when the gate checks it. A bundle that was recorded as failed can
@@ -169,12 +214,9 @@ const (
 )
 
 // settingsExplain reports whether a failed attempt used a setting that differs from both the default and the judged
-// run, or upgraded from another version. judgedProof is the judged run's proof of the same scenario. If it is nil, the
-// attempt is compared with all of that run's scenarios on the build under test.
+// run. judgedProof is the judged run's proof of the same scenario. If it is nil, the attempt is compared with all of
+// that run's scenarios on the build under test.
 func (g Gate) settingsExplain(a outdir.Attempt, judgedProof *reports.Proof, run judgedRun) bool {
-	if judgedProof != nil && a.Settings.UpgradedFrom != judgedProof.Evidence.UpgradedFrom {
-		return true
-	}
 	// A scenario that chooses its own sync policy always runs with it, so that policy explains nothing.
 	setsSync := func(scenario string) bool { return g.SetsSync != nil && g.SetsSync(scenario) }
 	otherSync := a.Settings.Sync != defaultSync && !setsSync(a.Scenario)

@@ -32,9 +32,9 @@ require_defaults: true
 # which has no Go tests, or one without your own files, add regressions-tests or own-regressions above.
 require_regressions: true
 
-# Optional: rolling-upgrade must have begun with the last release or with --previous. Without git's
-# history it begins with the present source.
-# require_real_upgrade: true
+# rolling-upgrade and cost must have used the last release or --previous. Without git's history, the
+# present source stands in for that release, and the gate accepts such a run only if this is false.
+# require_real_upgrade: false
 
 # Optional, and only for `chaos nightly --policy`: the night must explore against an earlier build.
 # require_night_baseline: true

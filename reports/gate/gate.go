@@ -120,6 +120,11 @@ type Gate struct {
 	// ResumeCommand returns the command that resumes a run in a folder, or "" if none can. If it is nil, the gate
 	// gives the command that the run has recorded.
 	ResumeCommand func(run outdir.Run, folder string) string
+	// CompleteCommand returns the command that adds the scenarios that the policy requires to a run; nil for none.
+	CompleteCommand func(run outdir.Run, folder string) string
+	// Successor returns the index in newer of a partial run that is meant to replace the older run whole, or -1. binary
+	// is the digest of the wanted binary, or "" for any. Successor may be nil.
+	Successor func(newer []outdir.Run, whole outdir.Run, binary string) int
 }
 
 // Decide verifies every bundle and applies the policy.
@@ -146,7 +151,7 @@ func (g Gate) DecideOn(c Choice) Decision {
 	}
 	var rejected []judgedBundle
 	for _, b := range all {
-		dir, p, replaced := b.Dir, b.proof, b.replacedByRerun(all)
+		dir, p, replaced := b.Dir, b.proof, b.wasRerun(all)
 		name := p.Evidence.Scenario
 		why := run.Add(dir, p.Evidence)
 		if proofs[name] != nil && !replaced {
@@ -156,7 +161,7 @@ func (g Gate) DecideOn(c Choice) Decision {
 			d.add(dir, BadProof, "%s", why)
 			continue
 		}
-		if g.rejected(p.Evidence) != "" {
+		if g.WhyNotAccepted(p.Evidence) != "" {
 			rejected = append(rejected, b)
 			continue
 		}
@@ -164,7 +169,7 @@ func (g Gate) DecideOn(c Choice) Decision {
 			d.add(dir, Inconclusive, "This bundle is the rerun of an inconclusive run whose bundle is missing.")
 		}
 		if replaced {
-			d.add(dir, Passed, "The rerun of %s counts instead of this inconclusive run: %s", name, p.Why)
+			d.addFirstAttempt(b, g.Policy)
 		} else {
 			proofs[name] = p
 		}
@@ -176,15 +181,19 @@ func (g Gate) DecideOn(c Choice) Decision {
 	}
 	if knownbugs.DaemonLacksFixes(d.Build.Embeds) { // no policy waives this: the scenarios do not cover those bugs
 		d.add("build", Failed, "The binary embeds nats-server %s, which lacks fixes for data loss and security. "+
-			"Run 'make chaos' without NATS, on a machine that can download the Go toolchain for the newest server.",
+			"Run 'make gate' without NATS, on a machine that can download the Go toolchain for the newest server.",
 			d.Build.Embeds)
 	}
 	if why := g.rejectedRun(rejected, proofs); why != "" {
 		d.add("run", Inconclusive, "%s", why)
+		if wanted := g.Policy.Build; wanted != "" && wanted != d.Build.Digest {
+			// No run vouches for the wanted binary, so each of its failures is more useful to the user than the above.
+			g.checkAttempts(&d, Choice{attempts: c.attempts}, judgedRun{binary: wanted, startedAt: g.Now})
+		}
 		return d.conclude() // every other finding would follow from this one
 	}
 	for _, b := range rejected {
-		d.add(b.Dir, Inconclusive, "%s", g.rejected(b.proof.Evidence))
+		d.add(b.Dir, Inconclusive, "%s", g.WhyNotAccepted(b.proof.Evidence))
 	}
 	d.planned(g.Policy, run.Plan, proofs, c)
 	d.required(g.Policy, run.Plan, proofs)
@@ -193,9 +202,7 @@ func (g Gate) DecideOn(c Choice) Decision {
 	}
 	d.NotTested = notTested(run.Plan, proofs)
 	d.checkRequirements(g.Policy, proofs)
-	if g.Policy.RequireRealUpgrade {
-		d.realUpgrade(proofs)
-	}
+	d.checkUpgrade(g.Policy, proofs)
 	d.selfTests(g.Policy, proofs)
 	d.bounds(g.Policy, proofs)
 	d.checkCosts(g.Policy, proofs)
@@ -204,7 +211,7 @@ func (g Gate) DecideOn(c Choice) Decision {
 	}
 	g.checkAttempts(&d, c, g.judgedRun(&d, c, all, proofs))
 	if d = d.conclude(); d.Outcome == Inconclusive {
-		d.Resume = c.resumeCommands
+		d.Resume = g.commandsToGoOn(c, d.Build)
 	}
 	return d
 }
@@ -250,14 +257,14 @@ func (g Gate) rejectedRun(rejected []judgedBundle, accepted map[string]*reports.
 	}
 	for _, b := range rejected {
 		if b.proof.Evidence.Variant == "" {
-			return g.rejected(b.proof.Evidence)
+			return g.WhyNotAccepted(b.proof.Evidence)
 		}
 	}
 	return ""
 }
 
-// rejected returns why the policy does not accept a run, or "".
-func (g Gate) rejected(ev reports.Evidence) string {
+// WhyNotAccepted returns why the policy does not accept the backend, the age or the build of a scenario's run, or "".
+func (g Gate) WhyNotAccepted(ev reports.Evidence) string {
 	p, age := g.Policy, g.Now.Sub(ev.Started)
 	switch {
 	case len(p.AllowBackends) > 0 && !slices.Contains(p.AllowBackends, ev.Env.Backend):
@@ -286,7 +293,11 @@ func (d *Decision) planned(policy Policy, plan reports.Plan, proofs map[string]*
 			d.add(name, Inconclusive, "%s", c.whyMissing(plan.Run, name))
 			continue
 		}
-		d.add(name, outcomeOf(policy, *p), "%s%s", p.Why, exitCaveat(p))
+		finality := ""
+		if p.Status == reports.StatusInconclusive && !p.Unfinished() && !p.MayRerun() {
+			finality = " This result cannot be replaced by resuming the run. " + afterAWholeNewRun
+		}
+		d.add(name, outcomeOf(policy, *p), "%s%s%s", p.Why, exitCaveat(p), finality)
 	}
 }
 
@@ -343,8 +354,7 @@ func (d *Decision) defaults(plan reports.Plan) {
 		return slices.Contains(plan.Scenarios, name)
 	})
 	if len(missing) > 0 {
-		d.add("require_defaults", Inconclusive, "The run lacks %s. To run all default scenarios, name none on the "+
-			"command line.",
+		d.add("require_defaults", Inconclusive, "The run lacks %s. 'make gate' runs the missing scenarios.",
 			strings.Join(missing, ", "))
 	}
 }
@@ -358,19 +368,6 @@ func notTested(plan reports.Plan, proofs map[string]*reports.Proof) map[string]s
 		}
 	}
 	return reasons
-}
-
-// realUpgrade demands that the build under test has passed an upgrade from another one.
-func (d *Decision) realUpgrade(proofs map[string]*reports.Proof) {
-	for _, p := range proofs {
-		ev := p.Evidence
-		fromAnother := ev.UpgradedFrom != "" && ev.UpgradedFrom != ev.Build.Digest
-		if fromAnother && ev.Variant == "" && p.Status == reports.StatusPass {
-			return
-		}
-	}
-	d.add("require_real_upgrade", Inconclusive, "No bundle shows a passed upgrade from an earlier build. "+
-		"Run rolling-upgrade in a full clone, or name the deployed binary with --previous.")
 }
 
 // selfTests demands that the checkers have detected enough corrupted histories.

@@ -163,6 +163,10 @@ func TestAttacks(t *testing.T) {
 		"the failed bundle is removed from the plan too": {func(t testing.TB, out string) {
 			testRun(t, out, plan("a"), "a", 0, nil)
 			testRun(t, out, plan("a", "b", "c"), "c", 0, nil)
+		}, gate.Inconclusive, "b\",\"outcome\":\"inconclusive\",\"reason\":\"The scenario was planned"},
+		"neither plan is an extension of the other": {func(t testing.TB, out string) {
+			testRun(t, out, plan("a", "b"), "a", 0, nil)
+			testRun(t, out, plan("a", "c"), "c", 0, nil)
 		}, gate.BadProof, "its plan is"},
 		"the failed bundle is replaced by one of another run": {func(t testing.TB, out string) {
 			testRun(t, out, plan("a", "b"), "a", 0, nil)

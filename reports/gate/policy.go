@@ -71,8 +71,9 @@ type Policy struct {
 	RequireRegressions bool `yaml:"require_regressions"`
 	// RequireDefaults demands each scenario in [reports.Plan.Defaults].
 	RequireDefaults bool `yaml:"require_defaults"`
-	// RequireRealUpgrade demands an upgrade from another build, see [reports.Evidence.UpgradedFrom].
-	RequireRealUpgrade bool `yaml:"require_real_upgrade"`
+	// RequireRealUpgrade, if true, demands a passed upgrade from another build. If it is nil, a run needs no upgrade, but
+	// must not have used a stand-in for the earlier build; see [reports.Evidence.StandsInFor].
+	RequireRealUpgrade *bool `yaml:"require_real_upgrade"`
 	// RequireNightBaseline demands that a night explores against an earlier build. No bundle shows that, so
 	// 'chaos nightly' checks it, and [Gate] does not.
 	RequireNightBaseline bool `yaml:"require_night_baseline"`

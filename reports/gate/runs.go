@@ -8,7 +8,6 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
-	"time"
 
 	"github.com/unibus/unibus/reports"
 	"github.com/unibus/unibus/reports/bundle"
@@ -18,7 +17,7 @@ import (
 // This file chooses which run of an output folder the gate evaluates: the judged run. The choice depends on what each
 // run planned, never on its result. For example, rerunning one scenario after a full run leaves the full run as the
 // judged run. But a newer full run is chosen even if it failed or was killed, so the gate cannot fall back to an older
-// pass.
+// pass. The same goes for a newer run that is still to be completed, if it tests something else; see [Gate.Successor].
 //
 // The gate decides whether a build may be released, according to a Policy. Each execution of a scenario (an
 // attempt) leaves a bundle, a folder with its evidence and verdict. An output folder has the latest bundles at its
@@ -26,14 +25,14 @@ import (
 
 // A Choice is the gate's input: the bundles of the judged run, and all attempts recorded in the same folders.
 type Choice struct {
-	Dirs []string // the bundles of the judged run
+	Dirs []string   // the bundles of the judged run
+	Run  outdir.Run // the record of the judged run; zero if the folder has none
 
-	attempts []outdir.Attempt // of all runs, oldest first
-	runID    string           // of the judged run, if a folder records it
-	// notBefore is when the judged run started, if a folder records that. An earlier run may have had the same ID.
-	notBefore      time.Time
-	notes          []string // remarks for the user about the choice
-	resumeCommands []string // commands that would finish an interrupted run
+	folder         string           // the output folder that has Run
+	attempts       []outdir.Attempt // of all runs, oldest first
+	runID          string           // of the judged run, if a folder records it
+	notes          []string         // remarks for the user about the choice
+	resumeCommands []string         // commands that would finish an interrupted run
 }
 
 // Choose lists the bundles in args like [Expand], but selects one run from each folder that has several. It selects the
@@ -49,6 +48,16 @@ func (g Gate) Choose(args []string) (Choice, error) {
 	var err error
 	c.attempts, err = outdir.Attempts(outputFolders(args)...)
 	return c, err
+}
+
+// ChooseIfAny is like [Gate.Choose] for one output folder, but accepts a folder in which nothing has run yet. Such a
+// folder may still have a journal, which a retried CI job has restored.
+func (g Gate) ChooseIfAny(folder string) (Choice, error) {
+	if dirs, _ := bundle.List(folder); len(dirs) > 0 || exists(filepath.Join(folder, outdir.RunsFolder)) {
+		return g.Choose([]string{folder})
+	}
+	attempts, err := outdir.Attempts(folder)
+	return Choice{attempts: attempts}, err
 }
 
 // chooseFrom adds the judged run of one folder to c.
@@ -80,14 +89,19 @@ func (g Gate) chooseFrom(c *Choice, folder string) error {
 // chooseRecorded adds the judged run to c, for a folder that has run records. runs must be sorted newest first.
 func (g Gate) chooseRecorded(c *Choice, folder string, runs []outdir.Run) {
 	chosen := g.renamedPolicy().newestPlanned(runs) // renamedPolicy translates outdated scenario names
+	partial := -1
+	if g.Successor != nil {
+		partial = g.Successor(runs[:chosen], runs[chosen], g.Policy.Build)
+	}
+	if partial >= 0 {
+		chosen = partial
+	}
 	run := runs[chosen]
 	c.Dirs = append(c.Dirs, run.Bundles()...)
 	c.runID = run.Info.ID
-	// A shard is the part of a run that one machine executes, so its start is not the start of the whole run.
-	if startedHere := run.Request != nil && run.Info.Shard == ""; startedHere {
-		c.notBefore = run.Info.Started
-	}
-	if chosen > 0 {
+	c.Run = run
+	c.folder = folder
+	if chosen > 0 && partial < 0 {
 		c.notes = append(c.notes, fmt.Sprintf("The gate checked run %s, see %s. It is the newest run that planned every "+
 			"scenario that the policy requires.",
 			run.Info.ID, filepath.Join(run.Dir(), outdir.IndexHTML)))
@@ -215,7 +229,8 @@ func plannedNames(r outdir.Run) []string {
 }
 
 // Judgeable returns the bundles that need a signature: the result of [Expand], plus the bundles of each earlier run
-// that [Gate.Choose] would select under some policy.
+// that [Gate.Choose] would select under some policy. It leaves out what a killed scenario has left, unless args names
+// it: such a bundle has no verdict to sign, and the gate passes no run that contains it.
 func Judgeable(args []string) ([]string, error) {
 	dirs, err := Expand(args)
 	if err != nil {
@@ -231,6 +246,10 @@ func Judgeable(args []string) ([]string, error) {
 				dirs = append(dirs, run.Bundles()...)
 			}
 		}
+	}
+	dirs = slices.DeleteFunc(dirs, func(dir string) bool { return !bundle.HasProof(dir) && !slices.Contains(args, dir) })
+	if len(dirs) == 0 {
+		return nil, errors.New("no scenario has finished")
 	}
 	slices.Sort(dirs)
 	return slices.Compact(dirs), nil

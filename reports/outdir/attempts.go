@@ -19,22 +19,29 @@ import (
 // JournalFile is the append-only file in which an output folder records every attempt at a scenario.
 const JournalFile = journal.File
 
+// A UserFile identifies one version of an experiment in the journal.
+type UserFile = journal.UserFile
+
 // maxJournalReason is how many characters of a reason the journal keeps. The bundle has the full text.
 const maxJournalReason = 400
 
 // RecordAttempt calls run, which writes one bundle to the output folder out, and appends the attempt to the folder's
-// journal before and after the call. planned describes the attempt as far as it is known in advance. If the first
-// line cannot be written, run is not called, because nothing would remember the attempt after a kill.
-func RecordAttempt(out string, planned reports.Evidence, run func() (reports.Proof, error)) (reports.Proof, error) {
+// journal before and after the call. planned describes the attempt as far as it is known in advance, and file is the
+// user's file that defines it, if any. If the first line cannot be written, run is not called, because nothing would
+// remember the attempt after a kill.
+func RecordAttempt(out string, planned reports.Evidence, file UserFile, run func() (reports.Proof, error)) (
+	reports.Proof, error) {
 	planned.Started = time.Now().UTC()
 	attempt := unfinishedAttempt(planned)
 	attempt.ID = rand.Text()
+	attempt.File = file
 	if err := journal.Append(out, attempt); err != nil {
 		return reports.Proof{}, err
 	}
 	proof, err := run()
 	if proof.EvidenceDigest != "" { // run has produced a verdict, even if it also returned an error
 		attempt = finishedAttempt(attempt.ID, proof)
+		attempt.File = file
 	} else if err != nil {
 		attempt.Why = journalReason(err.Error())
 	}
@@ -89,8 +96,9 @@ func finishedAttempt(id string, p reports.Proof) journal.Attempt {
 	a.ID = id
 	a.Evidence = p.EvidenceDigest
 	a.Why = journalReason(p.Why)
+	a.Culprit = p.Culprit()
 	switch {
-	case p.Accuses(): // the build has failed, even if the scenario was interrupted after a crash or a loss
+	case p.ShowsFailure(): // even if the scenario was interrupted after a crash or a loss
 		a.Outcome = journal.Failed
 	case p.Evidence.Interrupted:
 		a.Outcome = journal.Unfinished

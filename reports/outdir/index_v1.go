@@ -60,12 +60,14 @@ type indexEntryFile struct {
 func indexFileOf(x reports.Index) indexFile {
 	f := indexFile{Index: x, Bundles: []indexEntryFile{}}
 	f.Info.RunInfo, f.Info.LeftOut = x.Info, x.Info.Missing
+	var plan reports.Plan
 	for _, e := range x.Bundles {
 		f.Bundles = append(f.Bundles, indexEntryFile{e, e.Name})
 		if e.Proof != nil && e.Proof.Evidence.Plan.Run == x.Info.ID {
-			f.Info.Planned = e.Proof.Evidence.Plan.Scenarios
+			plan = plan.Latest(e.Proof.Evidence.Plan)
 		}
 	}
+	f.Info.Planned = plan.Scenarios
 	return f
 }
 

@@ -30,7 +30,7 @@ func Join(shards []string, setsSync func(scenario string) bool) (JoinedRun, erro
 	var run JoinedRun
 	var errs []error
 	found := map[string]string{} // folders, by their name
-	one := Consistent{SetsSync: setsSync}
+	one := Consistent{SetsSync: setsSync, sharded: len(shards) > 1}
 	for i, dir := range shards {
 		x, err := readIndexFile(dir)
 		if err != nil {
@@ -92,16 +92,18 @@ func joinShard(shard string, found map[string]string, one *Consistent) error {
 	return errors.Join(errs...)
 }
 
-// Consistent checks that bundles are of one run: the same plan, seed, harness, build under test and
-// sync policy. Otherwise a failed bundle could be replaced by one of another run.
+// Consistent checks that bundles are of one run: they have the same seed, harness, build under test and sync policy,
+// and the same plan or an extension of it. Otherwise a failed bundle could be replaced by one of another run.
 type Consistent struct {
 	// SetsSync tells which scenarios choose a sync policy of their own.
 	SetsSync func(scenario string) bool
 
-	Plan  reports.Plan  // of the first bundle
+	Plan  reports.Plan  // the longest so far
 	Build reports.Build // under test, of the first bundle that is not a negative control
 
 	first map[string]sameValue // property -> its value in the first bundle that had one
+	// sharded means that all plans must be equal, because a sharded run cannot be extended.
+	sharded bool
 }
 
 type sameValue struct{ value, dir string }
@@ -112,9 +114,13 @@ func (c *Consistent) Add(dir string, ev reports.Evidence) string {
 		c.first, c.Plan = map[string]sameValue{}, ev.Plan
 	}
 	properties := [][2]string{
-		{"run", ev.Plan.Run}, {"plan", strings.Join(ev.Plan.Scenarios, ",")}, {"seed", fmt.Sprint(ev.Seed)},
+		{"run", ev.Plan.Run}, {"seed", fmt.Sprint(ev.Seed)},
 		{"harness", ev.Harness.Digest}, {"list of regressions", strings.Join(ev.Plan.Regressions, ",")},
 		{"list of default scenarios", strings.Join(ev.Plan.Defaults, ",")},
+	}
+	plan := sameValue{strings.Join(ev.Plan.Scenarios, ","), dir}
+	if c.sharded {
+		properties = append(properties, [2]string{"plan", plan.value})
 	}
 	if ev.Variant == "" {
 		if c.Build.Digest == "" {
@@ -133,9 +139,7 @@ func (c *Consistent) Add(dir string, ev reports.Evidence) string {
 			continue
 		}
 		if was.value != p[1] {
-			return fmt.Sprintf("%s is from another run than %s: its %s is %s, not %s; run its scenarios again into "+
-				"an empty folder",
-				dir, was.dir, p[0], text.BriefJSON(cmp.Or(p[1], "(none)")), text.BriefJSON(cmp.Or(was.value, "(none)")))
+			return fromAnotherRun(p[0], sameValue{p[1], dir}, was)
 		}
 	}
 	if !bundle.RecordsPlan(ev) { // the bundles that are there stand for the plan
@@ -145,5 +149,18 @@ func (c *Consistent) Add(dir string, ev reports.Evidence) string {
 	if !slices.Contains(ev.Plan.Scenarios, ev.Scenario) {
 		return fmt.Sprintf("%s was not planned in run %s", dir, ev.Plan.Run)
 	}
+	switch {
+	case ev.Plan.Includes(c.Plan):
+		c.Plan = ev.Plan
+		c.first["plan"] = plan
+	case !c.Plan.Includes(ev.Plan):
+		return fromAnotherRun("plan", plan, c.first["plan"])
+	}
 	return ""
+}
+
+func fromAnotherRun(property string, is, was sameValue) string {
+	return fmt.Sprintf("%s is from another run than %s: its %s is %s, not %s; run its scenarios again into "+
+		"an empty folder", is.dir, was.dir, property,
+		text.BriefJSON(cmp.Or(is.value, "(none)")), text.BriefJSON(cmp.Or(was.value, "(none)")))
 }

@@ -45,7 +45,7 @@ func TestRepeat(t *testing.T) {
 		"the repeat passes":      {summary: "1 scenario: 1 pass.", want: gate.Passed},
 		"the repeat fails":       {repeatLoses: true, summary: "1 scenario: 1 fail.", want: gate.Failed},
 		"both stall":             {repeatSlow: true, summary: "1 scenario: 1 inconclusive.", want: gate.Inconclusive},
-		"a loss is not replaced": {firstLoses: true, summary: "1 pass, 1 fail.", want: gate.BadProof},
+		"a loss is not replaced": {firstLoses: true, summary: "1 pass, 1 fail.", want: gate.Failed},
 		"the first run is gone":  {firstGone: true, summary: "1 scenario: 1 pass.", want: gate.Inconclusive},
 	} {
 		out := t.TempDir()

@@ -55,6 +55,7 @@ type Run struct {
 	number         int      // names the run's subfolder in RunsFolder; higher is newer
 	laterScenarios []string // scenarios of later runs, which own those top-level names
 	result         runResult
+	extends        bool // see [Run.Extend]
 }
 
 // A runResult summarizes a run. It is stored when the next run begins.

@@ -42,6 +42,13 @@ func (r Run) Begin(out string) (notes []string, err error) {
 	return notes, nil
 }
 
+// Extend is like [Run.Begin], but adds r's scenarios to the run that has r's ID. r's plan must include the plan of
+// that run.
+func (r Run) Extend(out string) (notes []string, _ error) {
+	r.extends = true
+	return r.Begin(out)
+}
+
 func (r Run) begin(out string) (notes []string, _ error) {
 	if err := os.MkdirAll(out, 0o755); err != nil {
 		return nil, err
@@ -53,7 +60,7 @@ func (r Run) begin(out string) (notes []string, _ error) {
 	if err := adoptUnrecorded(out, folderNames(r.Scenarios...)); err != nil {
 		return nil, err
 	}
-	if err := r.reopenSiblingShards(out); err != nil {
+	if err := r.reopenEarlierParts(out); err != nil {
 		return nil, err
 	}
 	earlier, err := readRuns(out)
@@ -63,8 +70,8 @@ func (r Run) begin(out string) (notes []string, _ error) {
 	if notes, err = moveBundlesToRuns(out, earlier, r.Scenarios); err != nil {
 		return notes, err
 	}
-	followsSiblingShard := r.Info.Shard != "" && len(earlier) > 0 && earlier[0].Info.ID == r.Info.ID
-	if followsSiblingShard { // r's record takes over the sibling's scenarios
+	isPartOfRun := r.Info.Shard != "" || r.extends
+	if isPartOfRun && len(earlier) > 0 && earlier[0].Info.ID == r.Info.ID { // r's record takes over the earlier part
 		r.Scenarios = slices.Concat(r.Scenarios, earlier[0].Scenarios)
 	}
 	if err := r.recordAsNewest(out); err != nil {
@@ -77,11 +84,11 @@ func (r Run) begin(out string) (notes []string, _ error) {
 // isAnnouncement reports whether r only announces the next run; see [Run.Begin].
 func (r Run) isAnnouncement() bool { return len(r.Scenarios) == 0 }
 
-// reopenSiblingShards makes the earlier shards of r's run the newest run again, if an unrelated run has used the
+// reopenEarlierParts makes the earlier parts of r's run the newest run again, if an unrelated run has used the
 // folder since. All shards in the folder then form one run that can be checked and resumed. For example, after shard
 // 1/2 of run A and then run B, beginning shard 2/2 of A moves the bundles of shard 1/2 back to the top level.
-func (r Run) reopenSiblingShards(out string) error {
-	if r.Info.Shard == "" {
+func (r Run) reopenEarlierParts(out string) error {
+	if r.Info.Shard == "" && !r.extends {
 		return nil
 	}
 	runs, err := readRuns(out)
@@ -169,7 +176,7 @@ func (r Run) archive() error {
 	x := newIndex(r.Dir(), r.Info, r.Bundles())
 	r.result = runResult{x.Summary, reports.WorstStatus(x.Proofs())}
 	// An inconclusive scenario that nevertheless shows a failure of the build counts as a failure.
-	if slices.ContainsFunc(x.Proofs(), reports.Proof.Accuses) {
+	if slices.ContainsFunc(x.Proofs(), reports.Proof.ShowsFailure) {
 		r.result.Status = reports.StatusFail
 	}
 	page, err := render.ArchivedIndexPage(x)
@@ -234,8 +241,8 @@ func reconstructRuns(out string, needed []string) ([]Run, error) {
 func (r *Run) include(folder string, ev reports.Evidence) {
 	if r.Scenarios == nil || ev.Started.Before(r.Info.Started) {
 		r.Info = reports.RunInfo{ID: ev.Plan.Run, Seed: ev.Seed, Backend: ev.Env.Backend, Started: ev.Started}
-		r.Plan = ev.Plan
 	}
+	r.Plan = r.Plan.Latest(ev.Plan)
 	r.Scenarios = append(r.Scenarios, strings.TrimSuffix(folder, StalledSuffix))
 	r.Families = append(r.Families, ev.Family)
 }

@@ -17,10 +17,11 @@ import (
 //
 // Resuming must never turn a failure into a pass, so what happens to each existing bundle depends on its result:
 //
-//   - A pass or a failure stays, and the scenario is not rerun.
 //   - An attempt that could not run, or was cut short without showing a failure, moves into the run's folder. The
 //     scenario runs again.
-//   - An inconclusive first attempt gets [StalledSuffix], and the scenario is rerun once.
+//   - A first attempt that a measured problem of the machine has spoilt gets [StalledSuffix], and the scenario is rerun
+//     once.
+//   - Any other result stays, even an inconclusive one, and the scenario is not rerun. See [reports.Proof.Culprit].
 
 // unfinishedInfix and a number are appended to the folder name of an unfinished attempt when its run is resumed.
 const unfinishedInfix = ".unfinished-"

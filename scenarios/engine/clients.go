@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/unibus/unibus/reports/history"
@@ -131,20 +132,53 @@ func ReadBackWithin(limit time.Duration) Step {
 	}).As(StepSpec{Verb: verb.ReadBack})
 }
 
-// drain reads data back and closes the workloads. A drain that fails is no error: the history lacks
-// it, and the claims that need it are inconclusive.
+// drain reads the workloads' data back in order, and gives each workload the same time limit.
 func (r *Run) drain(ctx context.Context, ws []*activeWorkload, limit time.Duration) {
 	for _, w := range ws {
-		ctx, cancel := r.stalls.WithTimeout(ctx, limit)
+		r.drainTogether(ctx, []*activeWorkload{w}, limit)
+	}
+}
+
+// drainAfterTimeout is like drain for a cluster that has already missed a deadline. Each read-back may then run into
+// its time limit, so consecutive workloads that need no order share one.
+func (r *Run) drainAfterTimeout(ctx context.Context, ws []*activeWorkload) {
+	for _, batch := range drainBatches(ws) {
+		r.drainTogether(ctx, batch, readBackTimeout)
+	}
+}
+
+// drainBatches splits ws into the longest runs of workloads that may be drained in parallel.
+func drainBatches(ws []*activeWorkload) (batches [][]*activeWorkload) {
+	for i, w := range ws {
+		if i > 0 && workload.DrainsInAnyOrder(ws[i-1].Workload) && workload.DrainsInAnyOrder(w.Workload) {
+			batches[len(batches)-1] = append(batches[len(batches)-1], w)
+		} else {
+			batches = append(batches, []*activeWorkload{w})
+		}
+	}
+	return batches
+}
+
+// drainTogether reads the workloads' data back in parallel, and closes them. A drain that fails is no error: the
+// history lacks it, and the claims that need it are inconclusive.
+func (r *Run) drainTogether(ctx context.Context, ws []*activeWorkload, limit time.Duration) {
+	ctx, cancel := r.stalls.WithTimeout(ctx, limit)
+	defer cancel()
+	drainOne := func(w *activeWorkload) {
 		done := r.waitFor("the read-back of "+w.Name(), limit)
 		err := w.Drain(ctx, r.Env)
 		done()
-		cancel()
 		w.Close()
 		if err != nil {
 			r.Note("cannot read back "+w.Name(), err.Error())
 		}
 	}
+	var others sync.WaitGroup
+	defer others.Wait()
+	for _, w := range ws[1:] {
+		others.Go(func() { drainOne(w) })
+	}
+	drainOne(ws[0]) // in the step's goroutine, whose panics the engine reports
 }
 
 func (r *Run) start(ctx context.Context, w workload.Workload) *activeWorkload {

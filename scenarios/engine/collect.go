@@ -80,6 +80,7 @@ func (r *Run) collect(ctx context.Context) {
 	r.freeze(ctx)
 	r.readStores(ctx)
 	r.readAssertions(ctx)
+	r.readResets(ctx)
 }
 
 // Cleanup has remove called when the cluster is removed, however the run ends. Only steps may call it.

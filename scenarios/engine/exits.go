@@ -109,7 +109,7 @@ func (r *Run) endDaemons(ctx context.Context, cutShort bool) {
 
 func (r *Run) recordExits(ctx context.Context) {
 	explain := func(x history.Exit, backendExit cluster.Exit) string {
-		return r.machine.Problems().ExplainExit(x, backendExit, r.Scenario.Needs)
+		return r.machine.Problems(ctx).ExplainExit(x, backendExit, r.Scenario.Needs)
 	}
 	for _, n := range r.watched {
 		events, err := exits.Explained(ctx, n, r.Rec.Start(), explain)

@@ -2,6 +2,7 @@ package engine_test
 
 import (
 	"context"
+	"errors"
 	"strings"
 	"testing"
 
@@ -25,7 +26,7 @@ func TestFullDiskRefusesTheCluster(t *testing.T) {
 	b := &enginetest.Backend{T: t}
 	got := enginetest.Execute(t.Context(), t, enginetest.Scenario(engine.StartAll()), b, onRealMachine)
 	got.WantInconclusive(t, "the disk is full")
-	if len(b.Clusters) > 0 || got.Accuses() {
+	if len(b.Clusters) > 0 || got.Culprit() != reports.CulpritMachine {
 		t.Errorf("%d clusters were created, and the proof says: %s", len(b.Clusters), got.Why)
 	}
 }
@@ -45,10 +46,22 @@ func TestOnlyACrashFailsOnAFullDisk(t *testing.T) {
 			full := engine.FakeDisk(t)
 			s := enginetest.Scenario(engine.StartAll(), do(func() { full.Store(true) }), c.then)
 			got := enginetest.Execute(t.Context(), t, s, &enginetest.Backend{T: t}, onRealMachine)
-			if got.Status != c.want || got.Accuses() != (c.want == reports.StatusFail) || !strings.Contains(got.Why, c.says) {
+			if got.Status != c.want || got.MayRerun() == (c.want == reports.StatusFail) || !strings.Contains(got.Why, c.says) {
 				t.Errorf("the status is %s: %s", got.Status, got.Why)
 			}
 		})
+	}
+}
+
+func TestAnErrorWithoutAMeasuredCauseCountsAgainstTheBuild(t *testing.T) {
+	t.Setenv("TMPDIR", t.TempDir())
+	engine.FakeDisk(t)
+	for _, err := range []error{errors.New("the probe got no answer"), engine.ClusterFailed(context.DeadlineExceeded)} {
+		s := enginetest.Scenario(engine.StartAll(), engine.Do("act", func(context.Context, *engine.Run) error { return err }))
+		got := enginetest.Execute(t.Context(), t, s, &enginetest.Backend{T: t})
+		if got.Culprit() != reports.CulpritBuild || got.MayRerun() {
+			t.Errorf("after %q the culprit is %q: %s", err, got.Culprit(), got.Why)
+		}
 	}
 }
 
@@ -72,8 +85,8 @@ func TestOnlyACrashFailsAStoppedJob(t *testing.T) {
 			})
 			s := enginetest.Scenario(engine.StartAll(), stopJob)
 			got := enginetest.Execute(ctx, t, s, &enginetest.Backend{T: t}, onRealMachine)
-			if !got.Evidence.Interrupted || got.Accuses() != c.accuses {
-				t.Errorf("interrupted: %t, accuses: %t: %s", got.Evidence.Interrupted, got.Accuses(), got.Why)
+			if !got.Evidence.Interrupted || got.Unfinished() == c.accuses {
+				t.Errorf("interrupted: %t, culprit: %s: %s", got.Evidence.Interrupted, got.Culprit(), got.Why)
 			}
 		})
 	}

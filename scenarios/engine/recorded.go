@@ -26,6 +26,7 @@ type claimInputs struct {
 	FailoverAfter time.Duration `json:"failover_after,omitempty"` // see [Run.FailoverAfter]
 	SameServer    bool          `json:"same_server,omitempty"`    // see [Run.SameServer]
 	Revision      int           `json:"revision,omitempty"`       // see [Scenario.Revision]
+	AllFaults     bool          `json:"all_faults,omitempty"`     // see [Observe.RecordsAllFaults]
 }
 
 // SameServer reports whether an upgrade is between two builds of the daemon that embed the same nats-server.
@@ -39,7 +40,7 @@ func (r *Run) Claims() ([]reports.Claim, json.RawMessage, error) {
 	in := claimInputs{Full: r.Settings.Full, Random: r.Settings.Random, Missing: r.Settings.Backend.Capabilities(),
 		Chosen: r.Chosen, Density: r.Settings.Density, Exits: !r.unwatched, Race: r.Build.Race,
 		FastFailover: r.fastFailover, FailoverAfter: r.failoverAfter, SameServer: r.SameServer(),
-		Revision: r.Scenario.Revision}
+		Revision: r.Scenario.Revision, AllFaults: r.Scenario.Observe.RecordsAllFaults}
 	b, err := json.Marshal(in)
 	if err != nil {
 		return nil, nil, fmt.Errorf("encode the inputs of the claims: %w", err)
@@ -50,6 +51,9 @@ func (r *Run) Claims() ([]reports.Claim, json.RawMessage, error) {
 	}
 	if r.assertionsRecorded() {
 		claims = append(claims, r.assertionsHold(claims))
+	}
+	if in.AllFaults {
+		claims = append(claims, r.faultFreeClaims()...)
 	}
 	if in.Race {
 		claims = append(claims, noDataRace())
@@ -82,6 +86,7 @@ func RecordedClaims(s Scenario, ev reports.Evidence, h *history.History) ([]repo
 		return nil, fmt.Errorf("the run used revision %d of %s, which needs a newer chaos", in.Revision, s.Name)
 	}
 	s.Revision = in.Revision
+	s.Observe.RecordsAllFaults = in.AllFaults // runs of earlier releases lack the evidence
 	build := cluster.Build{Kind: cluster.Kind(ev.Build.Kind), Version: ev.Build.Version, Digest: ev.Build.Digest,
 		Race: in.Race}
 	r, err := DryRun(s, Settings{

@@ -29,8 +29,11 @@ import (
 	"github.com/unibus/unibus/sut/cluster/launch"
 )
 
-// healthHz is how often each health endpoint is polled, per second. Claims demand 10.
+// healthHz is how often a health endpoint that claims check is polled, per second. Claims demand 10.
 const healthHz = 12
+
+// ChartHz is the polling rate for a health endpoint that only the report uses.
+const ChartHz = 3
 
 // ErrClusterFailed ends the steps when the cluster did not do what the next step needs. The history
 // shows it, and the claims judge it. Any other error of a step means that the harness failed.
@@ -84,6 +87,7 @@ type Run struct {
 	timedOut           atomic.Bool      // a step gave up waiting
 	stalls             *stall.Watcher   // nil in a simulation
 	machine            *machine.Watcher // nil in a simulation
+	machineProblem     *reports.MachineProblem
 
 	supervisors     sync.WaitGroup
 	stopSupervisors context.CancelFunc // nil while none runs
@@ -141,6 +145,7 @@ func record(ctx context.Context, s Scenario, set Settings) (*Run, reports.Eviden
 		}
 		ev.Errors, ev.NotExamined = r.failures(), r.Unexamined()
 		ev.Interrupted = len(ev.Errors) > 0 && errors.Is(ctx.Err(), context.Canceled)
+		ev.MachineProblem = r.machineProblem
 		ev.EachObject, ev.Unjudged = r.eachObject, r.unjudged
 	}
 	ev.Seconds = time.Since(r.started).Seconds()
@@ -220,6 +225,14 @@ func (r *Run) upgradedFrom() string {
 	return ""
 }
 
+// standsInFor returns [reports.Evidence.StandsInFor].
+func (r *Run) standsInFor() string {
+	if mode := r.Scenario.Mode; mode.FromPreviousBuild || mode.MeasuresCost {
+		return r.Settings.Previous[r.Build.Kind].StandsInFor
+	}
+	return ""
+}
+
 // judgeGrace is how long a cancelled run waits for its proof. Only a very long record takes more.
 const judgeGrace = 5 * time.Second
 
@@ -278,7 +291,7 @@ func (r *Run) evidence() reports.Evidence {
 	return reports.Evidence{
 		Plan: plan, Scenario: s.Name, Family: s.Family, Doc: s.Doc, Variant: s.Variant(), Repeats: set.Repeats,
 		Seed: set.Seed, Command: command, Started: r.started.UTC(), Harness: set.Harness, Env: set.Env,
-		UpgradedFrom: r.upgradedFrom(),
+		UpgradedFrom: r.upgradedFrom(), StandsInFor: r.standsInFor(),
 		Build: reports.Build{Kind: string(r.Build.Kind), Version: r.Build.Version, Digest: r.Build.Digest,
 			Commit: r.Build.Commit, Embeds: r.Build.Embeds,
 			Sync: launch.SyncPolicy(cluster.Spec{Build: r.Build, Sync: cmp.Or(s.Cluster.Sync, set.Sync),
@@ -295,23 +308,23 @@ func (r *Run) run(ctx context.Context, first cluster.Build) {
 	stopTicker := r.tick()
 	defer stopTicker()
 	r.Steps = r.Scenario.Steps(r.Plan) // before the cluster: claims need the plan even when none can be created
-	err := r.watchMachine(ctx)
+	usable := r.watchMachine(ctx)
 	defer r.machine.Stop()
-	if err != nil {
-		r.fail(machineErrorPrefix, err)
+	if !usable {
 		return
 	}
 	if r.Scenario.Mode.NoCluster {
 		if r.runAllSteps(ctx) {
 			r.Rec.Mark(stepsDone)
 		}
-		r.recordMachineError()
+		r.recordMachineError(ctx)
 		return
 	}
 	if p := r.Settings.Prepared; p != nil {
 		r.takeOver(p)
 	} else if err := r.createCluster(ctx, first); err != nil {
 		r.fail("create the cluster", err)
+		r.machineProblem = &reports.MachineProblem{Reason: err.Error()} // no daemon has run yet
 		return
 	}
 	defer r.removeCluster(ctx)
@@ -329,7 +342,7 @@ func (r *Run) run(ctx context.Context, first cluster.Build) {
 	if ctx.Err() == nil {
 		r.blameExits()
 	}
-	r.recordMachineError()
+	r.recordMachineError(ctx)
 	queue.TakeLastTurn(ctx) // not earlier: while the cluster waits, replicas could heal or messages expire
 }
 
@@ -456,7 +469,14 @@ func (r *Run) seedFile() ([]byte, error) {
 }
 
 func (r *Run) startSampler(ctx context.Context) {
-	w := &sampler.Health{Hz: cmp.Or(r.Scenario.Observe.HealthHz, healthHz)}
+	watch := r.Scenario.Observe
+	hz := cmp.Or(watch.HealthHz, healthHz)
+	w := &sampler.Health{Hz: func(node cluster.NodeID, probe string) float64 {
+		if probe == "ready" || watch.ChecksProbe != nil && watch.ChecksProbe(node, probe) {
+			return hz
+		}
+		return min(hz, ChartHz)
+	}}
 	if err := w.Setup(ctx, r.Env); err != nil {
 		r.fail("start the health sampler", err)
 		return

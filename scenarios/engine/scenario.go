@@ -17,6 +17,7 @@ import (
 	"time"
 
 	"github.com/unibus/unibus/reports"
+	"github.com/unibus/unibus/reports/check"
 	"github.com/unibus/unibus/sut/cluster"
 )
 
@@ -139,8 +140,11 @@ type Mode struct {
 // Observe adjusts how the engine watches a run. The cluster has converged when all nodes are ready, and all replicas
 // are current and identical; the step [Converge] waits for that.
 type Observe struct {
-	// HealthHz is how many times per second each health endpoint is polled. 0 means 12.
+	// HealthHz is how many times per second each node's endpoint "ready" is polled. 0 means 12.
 	HealthHz float64
+	// ChecksProbe reports whether a claim checks a node's endpoint "live" or "traffic", which is then polled at HealthHz
+	// too. Otherwise only the report shows that endpoint, and [ChartHz] is enough. ChecksProbe may be nil.
+	ChecksProbe func(node cluster.NodeID, probe string) bool
 	// Unsampled turns off the health polls and the periodic login attempts, for a scenario whose claims use neither.
 	Unsampled bool
 	// MinDensity is the smallest share of the usual client traffic, from 0 to 1, that is enough for the claims. It
@@ -163,6 +167,13 @@ type Observe struct {
 	// OutsideFaults says that the program that runs the scenario injects faults without the engine's knowledge. That
 	// program must add those faults to the history, and make the claim [NoUnplannedExit] itself.
 	OutsideFaults bool
+	// RecordsAllFaults says that the history shows everything that disturbs the cluster, as a fault, an operator action
+	// or a node event. The engine then claims that the cluster answers, and resets no replica, at all other times.
+	RecordsAllFaults bool
+	// Slowed is the exception to RecordsAllFaults: a phase in which the nodes may be slow without a recorded fault.
+	Slowed check.SlowedPhase
+	// Scripted says that the clients play a script, in which a single request without an answer is a failure.
+	Scripted bool
 	// KillAtEnd ends the run with SIGKILL. Otherwise the nodes get SIGTERM, and the run fails unless they stop.
 	KillAtEnd bool
 }

@@ -71,6 +71,6 @@ func (r *Run) readBackAfterTimeout(ctx context.Context) {
 	limited, cancel := r.stalls.WithTimeout(ctx, healthyTimeout)
 	defer cancel()
 	observe.WaitConverged(limited, r.Cluster, observe.Want{}) // best effort: read back whatever is available
-	r.drain(ctx, r.paused, readBackTimeout)
+	r.drainAfterTimeout(ctx, r.paused)
 	r.paused = nil
 }

@@ -3,12 +3,15 @@ package repository_test
 import (
 	"fmt"
 	"io/fs"
+	"path"
 	"regexp"
 	"slices"
 	"strings"
 	"testing"
 
 	"go.yaml.in/yaml/v3"
+
+	"github.com/unibus/unibus/reports/outdir"
 )
 
 // A condition can skip a job or a step, or let a workflow go on after a failure.
@@ -148,12 +151,60 @@ func TestWorkflowsCanRunFailedJobsAgain(t *testing.T) {
 				if strings.Contains(step.Run, "run_attempt") {
 					t.Errorf("%s: a second attempt of job %s would not fit the other jobs", file, name)
 				}
-				if step.isUpload() && step.With["overwrite"] != "true" {
-					t.Errorf("%s: a second attempt of job %s would not replace its artifact", file, name)
+				// A shard must replace its artifact for the job that merges the shards, which keeps every attempt's bundles.
+				artifact := step.With["name"]
+				replacesShard := strings.HasPrefix(artifact, "shard") && step.With["overwrite"] == "true"
+				if step.isUpload() && !replacesShard && !strings.Contains(artifact, "github.run_attempt") {
+					t.Errorf("%s: a second attempt of job %s would lose the artifact %s of the first", file, name, artifact)
 				}
 			}
 		}
 	}
+}
+
+// Each attempt of a job starts on an empty machine. Without the journal and the identity of the earlier attempts, one
+// click on "Re-run failed jobs" would get a build with a rare bug through the gate.
+func TestARerunJobKeepsItsJournal(t *testing.T) {
+	runsGatedScenarios := regexp.MustCompile(`^make (chaos|nightly)( |$)`)
+	keepsIdentity := regexp.MustCompile(`SEED=\$\{\{ github.run_number }} (RUN_ID=\S*\$\{\{ github.run_id }}|SHARD=)`)
+	_, all := workflows(t)
+	jobs := 0
+	for file, w := range all {
+		for name, job := range w.Jobs {
+			run := slices.IndexFunc(job.Steps, func(s workflowStep) bool { return runsGatedScenarios.MatchString(s.Run) })
+			if run < 0 {
+				continue
+			}
+			jobs++
+			if !keepsIdentity.MatchString(job.Steps[run].Run) {
+				t.Errorf("%s: a rerun of job %s would be a new run: %s", file, name, job.Steps[run].Run)
+			}
+			restore, save := journalStep(job.Steps[:run], "restore"), journalStep(job.Steps[run:], "save")
+			key := save.With["key"]
+			switch {
+			case save.If != "always()" || !strings.HasSuffix(key, "${{ github.run_id }}-${{ github.run_attempt }}"):
+				t.Errorf("%s: job %s does not save the journal of each attempt", file, name)
+			case restore.With["path"] != save.With["path"],
+				restore.With["restore-keys"] != strings.TrimSuffix(key, "${{ github.run_attempt }}"):
+				t.Errorf("%s: job %s does not restore the journal that it saves", file, name)
+			case restore.With["fail-on-cache-miss"] != "${{ github.run_attempt > 1 }}":
+				t.Errorf("%s: a rerun of job %s would go on without the journal", file, name)
+			}
+		}
+	}
+	if jobs == 0 {
+		t.Error("no job runs the scenarios")
+	}
+}
+
+// journalStep returns the step that uses the cache action "save" or "restore" on the journal, or the zero value.
+func journalStep(steps []workflowStep, action string) workflowStep {
+	for _, s := range steps {
+		if strings.HasPrefix(s.Uses, "actions/cache/"+action+"@") && path.Base(s.With["path"]) == outdir.JournalFile {
+			return s
+		}
+	}
+	return workflowStep{}
 }
 
 // An output folder keeps the bundles of earlier runs in a hidden folder, and the gate may need them.
@@ -169,13 +220,12 @@ func TestUploadsIncludeHiddenFiles(t *testing.T) {
 	}
 }
 
-// Artifacts count towards the account's storage, by default for 90 days. Shards are a second copy of the joined run.
+// Artifacts count towards the account's storage, by default for 90 days.
 func TestWorkflowsLimitTheirArtifacts(t *testing.T) {
 	for file, steps := range stepsByFile(t) {
 		for _, step := range steps {
-			name, days := step.With["name"], step.With["retention-days"]
-			if step.isUpload() && (days == "" || strings.HasPrefix(name, "shard") && days != "1") {
-				t.Errorf("%s: %s has retention-days %q; every upload needs a limit, and a shard one day", file, name, days)
+			if step.isUpload() && step.With["retention-days"] == "" {
+				t.Errorf("%s: the artifact %s has no retention-days", file, step.With["name"])
 			}
 		}
 	}
@@ -227,7 +277,7 @@ func TestAReleaseIsProvedBeforeItIsPublished(t *testing.T) {
 		}
 	}
 	before, _, publishes := strings.Cut(script, "make release\n")
-	for _, command := range []string{"make test-all\n", "make chaos\n", "SCENARIO=deploy-rehearsal",
+	for _, command := range []string{"make test-all\n", "make chaos gate SEED=", "SCENARIO=deploy-rehearsal",
 		"chaos gate --build bin/package/usr/bin/membershipd"} {
 		if !publishes || !strings.Contains(before, command) {
 			t.Errorf("'make release' does not depend on %q", command)

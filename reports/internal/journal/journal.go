@@ -23,6 +23,8 @@ import (
 	"os"
 	"path/filepath"
 	"time"
+
+	"github.com/unibus/unibus/reports"
 )
 
 // File is the journal's name in an output folder. It is not hidden, because CI systems leave hidden files out of
@@ -51,16 +53,20 @@ const (
 
 // An Attempt is one execution of one scenario.
 type Attempt struct {
-	ID       string    `json:"attempt"`
-	Scenario string    `json:"scenario"`
-	Outcome  Outcome   `json:"outcome"`
-	Why      string    `json:"why,omitempty"` // the reason for any outcome but Passed
-	Started  time.Time `json:"started"`
-	Family   string    `json:"family,omitempty"`
-	Run      Run       `json:"run"`
-	Binary   string    `json:"binary"` // digest of the binary under test; "" if it is unknown
-	Backend  string    `json:"backend,omitempty"`
-	Settings Settings  `json:"settings,omitzero"`
+	ID       string  `json:"attempt"`
+	Scenario string  `json:"scenario"`
+	Outcome  Outcome `json:"outcome"`
+	Why      string  `json:"why,omitempty"` // the reason for any outcome but Passed
+	// Culprit is who is responsible for the outcome. It is "" for a pass, and if the attempt left no evidence.
+	Culprit  reports.Culprit `json:"culprit,omitempty"`
+	Started  time.Time       `json:"started"`
+	Family   string          `json:"family,omitempty"`
+	Run      Run             `json:"run"`
+	Binary   string          `json:"binary"` // digest of the binary under test; "" if it is unknown
+	Backend  string          `json:"backend,omitempty"`
+	Settings Settings        `json:"settings,omitzero"`
+	// File is the user's file that defines the scenario, if that file ran by itself.
+	File UserFile `json:"file,omitzero"`
 	// Control marks an attempt that is meant to fail, to show that the checkers detect a known bug.
 	Control bool `json:"control,omitempty"`
 	// Bundle is the path at which the bundle was written, relative to the journal. Bundles move, so readers identify
@@ -77,7 +83,13 @@ type Run struct {
 	Harness string `json:"harness"` // digest of chaos
 }
 
-// Settings are the options with which a user can make a good build fail. The seed is not one of them.
+// A UserFile identifies one version of an experiment. Its scenario's name does not, because most are called "chaos".
+type UserFile struct {
+	Path   string `json:"path"`   // absolute
+	Digest string `json:"digest"` // covers the server configuration that the file names
+}
+
+// Settings are the options that decide what an attempt tests. The seed is not one of them.
 type Settings struct {
 	Sync         string `json:"sync,omitempty"`
 	FileSystem   string `json:"file_system,omitempty"`
@@ -85,12 +97,12 @@ type Settings struct {
 }
 
 // Supersedes reports whether a tells more than another line about the same attempt. A verdict supersedes the lack of
-// a verdict, and nothing supersedes a failure.
+// a verdict, and nothing supersedes a line that blames the build.
 func (a Attempt) Supersedes(other Attempt) bool { return a.rank() > other.rank() }
 
 func (a Attempt) rank() int {
 	switch {
-	case a.Outcome == Failed:
+	case a.Culprit == reports.CulpritBuild:
 		return 3
 	case a.Evidence != "":
 		return 2
@@ -213,6 +225,9 @@ func parseLine(text []byte) (Attempt, error) {
 		return Attempt{}, fmt.Errorf("unsupported format %q (this version reads %q)", l.Format, format)
 	case l.ID == "" || l.Scenario == "":
 		return Attempt{}, errors.New("missing attempt ID or scenario name")
+	}
+	if l.Outcome == Failed && l.Culprit == "" { // 0.8.0 recorded no culprit, and held every failure against the build
+		l.Culprit = reports.CulpritBuild
 	}
 	switch l.Outcome {
 	case Unfinished, Passed, Failed, Inconclusive, NotRun:

@@ -7,11 +7,13 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/unibus/unibus/reports"
 	"github.com/unibus/unibus/reports/internal/journal"
 )
 
 func attempt(id string) journal.Attempt {
-	return journal.Attempt{ID: id, Scenario: "node-kill", Outcome: journal.Failed, Why: "a \"quoted\"\nreason, 注文"}
+	return journal.Attempt{ID: id, Scenario: "node-kill", Outcome: journal.Failed, Culprit: reports.CulpritBuild,
+		Why: "a \"quoted\"\nreason, 注文"}
 }
 
 // journalWith returns a folder whose journal has the given text.

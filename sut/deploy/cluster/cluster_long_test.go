@@ -265,6 +265,7 @@ while [ $# -gt 0 ]; do
 	shift
 done
 cmp -s "$build" "$0.tested" || { echo "It tested another binary" >&2; exit 3; }
+echo "note: it once failed"
 echo "$command pass: tested"
 `
 
@@ -299,8 +300,8 @@ func TestGateDecides(t *testing.T) {
 		}
 	}
 	d.must("deploy-cluster.sh", args(binary, "--proof", proof, "--yes")...)
-	if sent := d.read(d.sent); !strings.Contains(sent, `proof:\ gate\ pass:`) {
-		t.Error("the hosts do not learn what the proof was")
+	if sent := d.read(d.sent); !strings.Contains(sent, `proof:\ gate\ pass:\ tested\ -\ note:\ it\ once\ failed`) {
+		t.Error("the hosts do not learn what the proof was, with its notes")
 	}
 }
 

@@ -160,11 +160,12 @@ check_proof() {
 	say "checking the proof: $chaos ${ask[*]}"
 	"$chaos" "${ask[@]}" >"$work/gate" 2>"$work/gate.err" || {
 		sed 's/^/    /' "$work/gate" "$work/gate.err" >&2
-		[[ ${nats:-newest} == newest ]] || echo "    this binary needs the proofs of 'make chaos NATS=$nats'" >&2
+		[[ ${nats:-newest} == newest ]] || echo "    this binary needs the proofs of 'make gate NATS=$nats'" >&2
 		die "the gate does not pass sha256:$digest: nothing was installed"
 	}
-	tail -n 1 "$work/gate"
-	provenance="proof: $(tail -n 1 "$work/gate")"
+	# The last line is the verdict. The notes before it name earlier failures of this binary.
+	sed -n '/^note: /p; $p' "$work/gate"
+	provenance="proof: $(tail -n 1 "$work/gate")$(sed -n 's/^note: / - &/p' "$work/gate" | tr -d '\n')"
 }
 
 # Files for a host.

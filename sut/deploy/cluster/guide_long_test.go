@@ -44,14 +44,14 @@ exec $HOST/usr/local/bin/membershipd "${@/127.0.0.1/${HOST##*/}}"
 `
 
 // fakeMake stands in for the two slow targets. "build" provides the daemon that the test has built, and a chaos
-// command whose gate passes only that daemon, and only after "chaos" has run.
+// command whose gate passes only that daemon, and only after "gate" has run.
 const fakeMake = `#!/bin/bash
 set -e
 [[ $1 == -C ]] || exit 2
 cd "$2"
 case $3 in
 build) mkdir bin && cp "$BUILT_DAEMON" bin/membershipd && cp ~/bin/fake-chaos bin/chaos ;;
-chaos) ln -s membershipd bin/chaos.tested ;;
+gate) ln -s membershipd bin/chaos.tested ;;
 *) exit 2 ;;
 esac
 `

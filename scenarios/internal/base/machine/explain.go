@@ -1,20 +1,21 @@
 package machine
 
 import (
-	"errors"
 	"regexp"
 	"slices"
 	"strings"
 	"syscall"
 	"time"
 
+	"github.com/unibus/unibus/reports"
 	"github.com/unibus/unibus/reports/history"
 	"github.com/unibus/unibus/sut/cluster"
 )
 
 // This file decides whether a server's unplanned exit was caused by the machine. That takes two things: a Watcher
 // (watch.go) saw the problem in time, and the exit is of the kind that the problem causes. For example, a full disk
-// explains exit code 1 with "no space left on device", but not a panic.
+// explains exit code 1 with "no space left on device", but not a panic. A shortage that the nodes have caused
+// explains nothing.
 
 // noticeDelay is how much later than a server the harness may notice a problem on a busy machine.
 const noticeDelay = int64(2 * time.Second)
@@ -26,6 +27,9 @@ type Problems struct {
 
 	oomKills []interval // the kernel killed some process between these readings
 	readAt   int64      // time of the latest reading; 0 before the first
+
+	nodes     nodesUsage
+	diskShare cluster.Usage // according to the first reading
 }
 
 type interval struct{ from, to int64 }
@@ -45,8 +49,30 @@ func (p *problem) note(err error, now int64) {
 // precedes reports whether the problem can have begun before the exit.
 func (p problem) precedes(x history.Exit) bool { return p.err != nil && p.seenAt-noticeDelay <= x.At }
 
-// ShortageError returns an error if the machine was short of disk space or file descriptors at any reading.
-func (t Problems) ShortageError() error { return errors.Join(t.disk.err, t.descriptors.err) }
+// Shortage returns the first shortage of disk space or file descriptors that the nodes have not caused, or nil.
+func (t Problems) Shortage() *reports.MachineProblem {
+	first := t.diskShortage()
+	if first.err == nil || t.descriptors.err != nil && t.descriptors.seenAt < first.seenAt {
+		first = t.descriptors
+	}
+	if first.err == nil {
+		return nil
+	}
+	return ProblemAt(first.seenAt, first.err.Error())
+}
+
+// ProblemAt describes a problem of the machine that the harness noticed at the given time.
+func ProblemAt(noticed int64, reason string) *reports.MachineProblem {
+	return &reports.MachineProblem{Reason: reason, Since: max(noticed-noticeDelay, 0)}
+}
+
+// diskShortage returns t.disk, unless the nodes have caused it.
+func (t Problems) diskShortage() problem {
+	if t.NodesFilledDisk() != nil {
+		return problem{}
+	}
+	return t.disk
+}
 
 // lostStore matches a server's messages about losing its store. They do not include the operating system's error, so
 // they count for both disk space and file descriptors.
@@ -66,18 +92,20 @@ var (
 // limits a resource on purpose, the checker decides whether the server handled that correctly.
 func (t Problems) ExplainExit(x history.Exit, backendExit cluster.Exit, needs []cluster.Capability) string {
 	watched := t.readAt != 0
+	mayLackMemory := !slices.Contains(needs, cluster.CapMemory) && t.nodes.process.Memory <= maxNodeMemory
+	mayLackThreads := !slices.Contains(needs, cluster.CapThreads) && t.nodes.process.Threads <= maxNodeThreads
 	switch {
 	case t.interrupt.precedes(x) && endedByStopSignal(x):
 		return "the signal that interrupted the run reached the server too"
-	case t.disk.precedes(x) && !x.Panicked && exitedWithError(x, saysNoSpace):
+	case t.diskShortage().precedes(x) && !x.Panicked && exitedWithError(x, saysNoSpace):
 		return t.disk.err.Error()
 	case t.descriptors.precedes(x) && exitedWithError(x, saysNoDescriptors):
 		return t.descriptors.err.Error()
 	case backendExit.TakenPort != "" && !x.Panicked && strings.Contains(x.Said, syscall.EADDRINUSE.Error()):
 		return "another program listens on " + backendExit.TakenPort
-	case t.killedForMemory(x) && !slices.Contains(needs, cluster.CapMemory):
+	case t.killedForMemory(x) && mayLackMemory:
 		return "the machine ran out of memory, and the kernel killed the server; lower --procs"
-	case watched && exitedWithError(x, saysNoThread) && !slices.Contains(needs, cluster.CapThreads):
+	case watched && exitedWithError(x, saysNoThread) && mayLackThreads:
 		return "the machine refused the server another thread; raise the limit on processes, or lower --procs"
 	}
 	return ""

@@ -5,6 +5,9 @@ import (
 	"errors"
 	"sync"
 	"time"
+
+	"github.com/unibus/unibus/sut/base/await"
+	"github.com/unibus/unibus/sut/cluster"
 )
 
 // A scenario can fail because the test machine ran out of disk space, file descriptors or memory, or because the user
@@ -15,6 +18,7 @@ const readInterval = 250 * time.Millisecond
 // A Watcher collects the machine's problems during one scenario. A nil Watcher sees none.
 type Watcher struct {
 	read   func() Reading
+	nodes  func() []cluster.Metered
 	now    func() int64
 	ctxErr func() error
 	stop   func()
@@ -24,18 +28,24 @@ type Watcher struct {
 	problems Problems
 }
 
-// Watch takes readings until Stop is called, and notes when ctx is cancelled. now is the history's clock.
-func Watch(ctx context.Context, read func() Reading, now func() int64) *Watcher {
-	w := &Watcher{read: read, now: now, ctxErr: ctx.Err}
+// Watch takes readings and measures the nodes until Stop is called, and notes when ctx is cancelled. nodes returns the
+// nodes that exist so far, and now is the history's clock.
+func Watch(ctx context.Context, read func() Reading, nodes func() []cluster.Metered, now func() int64) *Watcher {
+	w := &Watcher{read: read, nodes: nodes, now: now, ctxErr: ctx.Err}
 	w.update()
-	done := make(chan struct{})
+	watching, stop := context.WithCancel(context.WithoutCancel(ctx))
 	var polling sync.WaitGroup
+	polling.Go(func() { // a node may be slow to answer, which must not delay the readings
+		for await.Sleep(watching, meterInterval) {
+			w.meter(watching)
+		}
+	})
 	polling.Go(func() {
 		ticker := time.NewTicker(readInterval)
 		defer ticker.Stop()
 		for interrupt := ctx.Done(); ; w.update() {
 			select {
-			case <-done:
+			case <-watching.Done():
 				return
 			case <-interrupt:
 				// Note the interrupt once, and keep reading: the cluster still runs while its evidence is collected.
@@ -45,7 +55,7 @@ func Watch(ctx context.Context, read func() Reading, now func() int64) *Watcher 
 		}
 	})
 	w.stop = func() {
-		close(done)
+		stop()
 		polling.Wait()
 	}
 	return w
@@ -59,11 +69,27 @@ func (w *Watcher) Stop() {
 }
 
 // Problems takes one more reading, and returns all problems so far.
-func (w *Watcher) Problems() Problems {
+func (w *Watcher) Problems(ctx context.Context) Problems {
 	if w == nil {
 		return Problems{}
 	}
-	return w.update()
+	problems := w.update()
+	if problems.disk.err == nil {
+		return problems
+	}
+	return w.meter(context.WithoutCancel(ctx)) // the shortage may be newer than the last measurement
+}
+
+// meter measures the nodes, and returns all problems so far.
+func (w *Watcher) meter(ctx context.Context) Problems {
+	w.mu.Lock()
+	diskWasShort := w.problems.disk.err != nil
+	w.mu.Unlock()
+	usage := measureNodes(ctx, w.nodes(), diskWasShort, w.now())
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.problems.nodes = w.problems.nodes.peak(usage)
+	return w.problems
 }
 
 // update takes a reading, and returns all problems so far.
@@ -73,6 +99,9 @@ func (w *Watcher) update() Problems {
 	reading := w.read()
 	now := w.now()
 	trouble := &w.problems
+	if trouble.readAt == 0 {
+		trouble.diskShare = reading.DiskShare
+	}
 	trouble.disk.note(reading.Disk, now)
 	trouble.descriptors.note(reading.Descriptors, now)
 	if err := w.ctxErr(); errors.Is(err, context.Canceled) { // only a cancellation, as by Ctrl-C, is an interrupt
