@@ -128,6 +128,11 @@ var chains = map[string]struct {
 	order, fault string
 	fails        func(r *tillRun) results
 }{
+	"a script's step after the faults": {"as-wanted", "restart", func(r *tillRun) results {
+		failed := r.measured("as-wanted", 500)
+		r.Events[len(r.Events)-1].Data[check.FigureStep] = 7.0
+		return results{failed}
+	}},
 	"a stream vanishes": {"stored >gap >publish-lost >stays-silent >exits >recovers", "kill", func(r *tillRun) results {
 		return results{appMistake("publish-lost", seenAt(24, "till", "SALES")), r.staysDown("clerk"), r.exits(35, "clerk"),
 			appMistake("stays-silent", seenAt(25, "clerk", "SALES")), salesLost(check.CodeStreamGone),
@@ -278,6 +283,12 @@ var chains = map[string]struct {
 	"the subscriber was away": {"effect-missing", "cut-app[clerk]", func(r *tillRun) results {
 		r.fault("cut-app[clerk]", 60, 61, 65)
 		r.add(62, "till", history.Traffic{Kind: history.AppPublish, Subject: "sales", Values: []string{"a"}})
+		return results{appMistake("effect-missing", ofMessage(62, "a"))}
+	}},
+	"the database was away": {"effect-missing", "cut-app[db]", func(r *tillRun) results {
+		r.add(1, "db", history.Traffic{Kind: history.AppStart})
+		r.fault("cut-app[db]", 60, 61, 65)
+		r.add(62, "till", history.Traffic{Kind: history.AppDeliver, Stream: "SALES", Values: []string{"a"}})
 		return results{appMistake("effect-missing", ofMessage(62, "a"))}
 	}},
 	"another instance had the message before": {"effect-repeated", "kill-app[clerk]", func(r *tillRun) results {

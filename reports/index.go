@@ -52,16 +52,16 @@ type Index struct {
 // Proofs returns a proof for each bundle that counts. A scenario that the run planned and that left no
 // bundle, as after Ctrl-C, is inconclusive.
 func (x Index) Proofs() (all []Proof) {
-	var planned []string
+	var plan Plan
 	for _, e := range x.Bundles {
 		if e.ReplacedBy == "" {
 			all = append(all, e.ProofOrStandIn())
 		}
 		if e.Proof != nil && x.Info.Shard == "" && e.Proof.Evidence.Plan.Run == x.Info.ID {
-			planned = e.Proof.Evidence.Plan.Scenarios
+			plan = plan.Latest(e.Proof.Evidence.Plan)
 		}
 	}
-	for _, name := range planned {
+	for _, name := range plan.Scenarios {
 		if !slices.ContainsFunc(x.Bundles, func(e IndexEntry) bool { return path.Base(e.Dir) == name }) {
 			all = append(all, IndexEntry{Name: name, Status: StatusInconclusive,
 				Why: "The scenario was planned, but wrote no proof."}.ProofOrStandIn())

@@ -3,6 +3,7 @@ package reports
 import (
 	"encoding/json"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -68,8 +69,9 @@ type Environment struct {
 // Simulated reports whether the run was one in virtual time, which its seed repeats exactly.
 func (e Environment) Simulated() bool { return e.Backend == "simulation" }
 
-// Plan is what a whole run was meant to do. Every bundle of the run has the same one, also where
-// the run was sharded, so a missing or replaced bundle can be noticed.
+// Plan is what a whole run was meant to do. Every bundle of the run has the plan, even if the run was sharded, so that
+// a missing or replaced bundle can be noticed. A run can be extended with more scenarios, as 'make gate' does after
+// 'make chaos'. The later bundles then have a longer plan that includes the earlier one.
 type Plan struct {
 	Run       string   `json:"run"`       // id of the run
 	Scenarios []string `json:"scenarios"` // names, sorted
@@ -79,6 +81,19 @@ type Plan struct {
 	Defaults []string `json:"defaults,omitempty"`
 	// LeftOut has the reason for each scenario that the run could not plan for the build.
 	LeftOut map[string]string `json:"left_out,omitempty"`
+}
+
+// Includes reports whether p has every scenario of other.
+func (p Plan) Includes(other Plan) bool {
+	return !slices.ContainsFunc(other.Scenarios, func(name string) bool { return !slices.Contains(p.Scenarios, name) })
+}
+
+// Latest returns the later of two plans of one run, which is the plan that includes the other.
+func (p Plan) Latest(other Plan) Plan {
+	if other.Includes(p) {
+		return other
+	}
+	return p
 }
 
 // Evidence is everything that is known before judgement. It is on disk before the first checker
@@ -115,8 +130,13 @@ type Evidence struct {
 	Repeats string `json:"repeats,omitempty"`
 	// Interrupted means that the harness was told to stop before the scenario had ended.
 	Interrupted bool `json:"interrupted,omitempty"`
+	// MachineProblem is set if the harness has measured one. Errors has its reason too.
+	MachineProblem *MachineProblem `json:"machine_problem,omitempty"`
 	// UpgradedFrom is the digest of the binary with which an upgrade began. It is "" if the present source stood in.
 	UpgradedFrom string `json:"upgraded_from,omitempty"`
+	// StandsInFor names the earlier build that the scenario should have upgraded from or compared costs with, and says
+	// why that build was not available.
+	StandsInFor string `json:"stands_in_for,omitempty"`
 }
 
 // Name is the scenario with its variant, for people.

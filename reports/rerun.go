@@ -6,7 +6,7 @@ import (
 	"github.com/unibus/unibus/reports/check"
 )
 
-// This file decides whether a scenario may be rerun. The rules are strict, so that a rerun cannot hide a bug.
+// This file decides whether a scenario may be rerun. [Proof.Culprit] explains why the rules are strict.
 //
 // A stall is a period in which the test machine's CPU or disk did not respond in time. A timing claim that is missed
 // during a stall says nothing about the build, so it is inconclusive, and the scenario may be rerun once.
@@ -48,34 +48,18 @@ func (p Proof) Stalled() bool {
 	return stalled
 }
 
-// Replaces reports whether p is a valid rerun of first, and counts instead of it. Only an inconclusive attempt may be
-// rerun, and only once.
-func (p Proof) Replaces(first Proof) bool {
+// IsRerunOf reports whether p was run in place of first. That does not mean that it may count; see [Proof.Replaces].
+func (p Proof) IsRerunOf(first Proof) bool {
 	// Repeats is the evidence digest of the attempt that a rerun replaces.
 	return p.Evidence.Repeats != "" && p.Evidence.Repeats == first.EvidenceDigest &&
-		p.Evidence.Scenario == first.Evidence.Scenario && first.MayRerun()
+		p.Evidence.Scenario == first.Evidence.Scenario
 }
+
+// Replaces reports whether p is a valid rerun of first, and counts instead of it.
+func (p Proof) Replaces(first Proof) bool { return p.IsRerunOf(first) && first.MayRerun() }
 
 // Unfinished reports whether the scenario could not run, or was interrupted before it showed a failure.
-func (p Proof) Unfinished() bool {
-	return p.Status == StatusNotRun || p.Evidence.Interrupted && !p.Accuses()
-}
+func (p Proof) Unfinished() bool { return p.Status == StatusNotRun || p.Culprit() == CulpritInterrupt }
 
-// MayRerun reports whether a rerun may replace p: p is an inconclusive first attempt that shows no failure.
-func (p Proof) MayRerun() bool {
-	// Evidence.Repeats is set if p is itself a rerun.
-	return p.Status == StatusInconclusive && p.Evidence.Repeats == "" && !p.Accuses()
-}
-
-// Accuses reports whether the proof shows a failure of the build, even if its status is not [StatusFail].
-//
-// A harness error makes a proof inconclusive, because it can explain an outage, or replicas that had no time to catch
-// up. It cannot explain a crash, data loss or a wrong answer, so those still count against the build.
-func (p Proof) Accuses() bool {
-	return p.Status == StatusFail || slices.ContainsFunc(p.Claims, func(r ClaimResult) bool {
-		comparedTooSoon := r.Claim.Spec.Checker == check.ReplicaAgreement{}.Name() && p.EndedEarly()
-		// Lower is graver: crashes, lost or altered data and wrong answers rank below HarmOutage, and all else does
-		// not.
-		return r.Harm() < check.HarmOutage && !comparedTooSoon
-	})
-}
+// MayRerun reports whether a rerun may replace p: the machine has spoilt p, and p is not itself a rerun.
+func (p Proof) MayRerun() bool { return p.Culprit() == CulpritMachine && p.Evidence.Repeats == "" }

@@ -12,6 +12,8 @@ import (
 // field is one labelled part of a diagnosis.
 type field struct{ label, text string }
 
+const labelLedTo = "Led to"
+
 // diagnosisFields returns the non-empty parts of d, with at most maxWitnesses witnesses. It omits a witness whose text
 // is already in d.Observed.
 func diagnosisFields(d reports.Diagnosis, maxWitnesses int) []field {
@@ -29,7 +31,7 @@ func diagnosisFields(d reports.Diagnosis, maxWitnesses int) []field {
 	for _, line := range d.Output {
 		all = append(all, field{"Output", line})
 	}
-	all = append(all, field{"Led to", text.SomeOf(d.Consequences)}, field{"Fix", d.Fix})
+	all = append(all, field{labelLedTo, text.SomeOf(d.Consequences)}, field{"Fix", d.Fix})
 	return slices.DeleteFunc(all, func(f field) bool { return f.text == "" })
 }
 
@@ -45,9 +47,46 @@ const maxField = 800
 
 // formatBlock formats d as wrapped lines, with prefix before the title.
 func formatBlock(d reports.Diagnosis, prefix string, columns int) string {
-	s := text.Wrap(prefix, text.OneLine(diagnosisTitle(d)), columns)
-	for _, f := range diagnosisFields(d, reports.ShownEvidence) {
-		s += text.Wrap(fmt.Sprintf("  %-10s", f.label), text.Ellipsis(text.OneLine(f.text), maxField), columns)
+	return text.Wrap(prefix, text.OneLine(diagnosisTitle(d)), columns) +
+		formatFields(diagnosisFields(d, reports.ShownEvidence), columns)
+}
+
+func formatFields(fields []field, columns int) (lines string) {
+	for _, f := range fields {
+		lines += text.Wrap(fieldLabel(f.label), text.Ellipsis(text.OneLine(f.text), maxField), columns)
 	}
-	return s
+	return lines
+}
+
+func fieldLabel(label string) string { return fmt.Sprintf("  %-10s", label) }
+
+// A distinctFailure is a diagnosis, and the other claims that failed in the same way. A scenario that repeats a fault
+// has the same claim once for each round, and one bug fails them all.
+type distinctFailure struct {
+	reports.Diagnosis
+
+	alike []string // claim IDs
+}
+
+// distinctFailures returns the proof's failures in their order, and merges those with the same code and observation.
+func distinctFailures(p reports.Proof) (all []distinctFailure) {
+	for _, d := range p.Failures() {
+		i := slices.IndexFunc(all, func(f distinctFailure) bool {
+			return f.Code == d.Code && f.Observed == d.Observed && f.Fix == d.Fix && slices.Equal(f.Output, d.Output)
+		})
+		if i < 0 {
+			all = append(all, distinctFailure{Diagnosis: d})
+		} else {
+			all[i].alike = append(all[i].alike, d.Claim)
+		}
+	}
+	return all
+}
+
+func (f distinctFailure) fields() []field {
+	fields := diagnosisFields(f.Diagnosis, reports.ShownEvidence)
+	if len(f.alike) > 0 {
+		fields = append(fields, field{"Also", text.SomeOf(f.alike) + " failed in the same way."})
+	}
+	return fields
 }

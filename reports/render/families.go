@@ -141,9 +141,11 @@ func briefReason(p reports.Proof) string {
 		return "the machine stalled"
 	}
 	if failed := p.Failed(); len(failed) > 0 {
-		if broken := thresholds(failed[0]); len(broken) > 0 {
+		// A count that is named after a code, as in "no reason 1 (at most 0)", says too little.
+		if broken := thresholds(failed[0]); len(broken) > 0 && broken[0].Figure.Name != figureOfCode(failed[0].Result) {
 			return figureText(broken[0].Figure) + " (" + broken[0].Limit() + ")"
 		}
+		return text.Ellipsis(failed[0].Result.Reason, maxLength)
 	}
 	return text.Ellipsis(p.Reason(), maxLength)
 }

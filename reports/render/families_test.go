@@ -28,7 +28,8 @@ func TestFamiliesShowTheFigureThatCounts(t *testing.T) {
 	var b strings.Builder
 	must(t, render.PrintFamilies(&b, proofs))
 	const want = `
-FAIL  lone node        lone-node: acked without quorum 1 (at most 0)
+FAIL  lone node        lone-node: 1 of 1 operation was acked although there was
+                       no quorum.
 PASS  node kill        Writes paused for at most 18 s.
 FAIL  client failover  dataplane-failover: stranded for 18 s (at most 5 s)
 

@@ -76,6 +76,8 @@ type highlights struct {
 
 	Excused ledger.ReasonCounts // messages whose removal was expected
 
+	AppRequests, AppMessages int // the application's accepted requests and published messages that were checked
+
 	App               bool   // there is an application, whose publishes these are not
 	Publishes, Failed int    // attempts, and those without an ack
 	Errors            string // of these, in words; "" for several scenarios
@@ -118,6 +120,8 @@ func highlightsOf(p reports.Proof) highlights {
 		if wait, ok := r.Result.Figure("longest_wait_s"); ok && r.Claim.Spec.Checker == (check.Disruption{}).Name() {
 			h.ClientGap = largest(h.ClientGap, newScopedValue(r.Claim, wait))
 		}
+		h.AppGap = max(h.AppGap, own.AppGap)
+		h.AppRequests, h.AppMessages = max(h.AppRequests, own.AppRequests), max(h.AppMessages, own.AppMessages)
 		if r.Claim.Information {
 			continue
 		}
@@ -135,7 +139,7 @@ func highlightsOf(p reports.Proof) highlights {
 			h.Recovery = max(h.Recovery, longest)
 		}
 		acked[own.Target], lost[own.Target] = max(acked[own.Target], own.Acked), max(lost[own.Target], own.Lost)
-		h.Gap, h.AppGap = largest(h.Gap, newScopedValue(r.Claim, own.Gap)), max(h.AppGap, own.AppGap)
+		h.Gap = largest(h.Gap, newScopedValue(r.Claim, own.Gap))
 		if own.Acked > 0 {
 			h.Keys, h.Messages = h.Keys || own.Keys, h.Messages || !own.Keys
 		}
@@ -175,6 +179,7 @@ func (h highlights) Gone() string {
 // add sums up scenarios. Return, ClientGap and Recovery are only shown for one.
 func (h *highlights) add(o highlights) {
 	h.Acked, h.Lost, h.Faults = h.Acked+o.Acked, h.Lost+o.Lost, h.Faults+o.Faults
+	h.AppRequests, h.AppMessages = h.AppRequests+o.AppRequests, h.AppMessages+o.AppMessages
 	h.Actions, h.App = h.Actions+o.Actions, h.App || o.App
 	h.Messages, h.Keys = h.Messages || o.Messages, h.Keys || o.Keys
 	h.AppGap, h.DeliveryGap = max(h.AppGap, o.AppGap), largest(h.DeliveryGap, o.DeliveryGap)
@@ -213,7 +218,29 @@ func (h highlights) Loss() string {
 		text.Thousands(h.Acked), whose, strings.Join(counted, " and "))
 }
 
-// Rest is "longest write gap 5.3 s (ORDERS), 6 faults".
+// Application is "your application: 230 accepted requests checked, 14 faults". It is empty for a run without an
+// application.
+func (h highlights) Application() string {
+	if !h.App {
+		return ""
+	}
+	var parts []string
+	if h.AppRequests > 0 {
+		parts = append(parts, text.Plural(h.AppRequests, "accepted request")+" checked")
+	}
+	if h.AppMessages > 0 {
+		parts = append(parts, text.Plural(h.AppMessages, "published message")+" checked")
+	}
+	parts = append(parts, h.faultCounts()...)
+	if h.AppGap > 0 {
+		// The default faults come earlier and are not measured, because one of them cuts the application off on purpose.
+		parts = append(parts, "longest outage during the file's faults "+text.Number(h.AppGap)+" s")
+	}
+	return labelled("your application: ", parts)
+}
+
+// Rest is "longest write gap 5.3 s (ORDERS), 6 faults". Next to an application it says whose figures these are, because
+// the test clients' failed publishes would otherwise read like the application's outage.
 func (h highlights) Rest() string {
 	var parts []string
 	if h.Publishes > 0 {
@@ -228,22 +255,31 @@ func (h highlights) Rest() string {
 	if h.Return.Value > 0 {
 		parts = append(parts, "writes resumed within "+h.Return.formatSeconds())
 	}
-	if h.App && len(parts) > 0 {
-		parts[0] = "test clients: " + parts[0]
-	}
 	if h.DeliveryGap.Value > 0 {
 		parts = append(parts, "longest delivery gap "+h.DeliveryGap.formatSeconds())
 	}
-	if h.AppGap > 0 {
-		parts = append(parts, "longest application outage "+text.Number(h.AppGap)+" s")
+	if h.App {
+		return labelled("test clients of chaos, not your application: ", parts)
 	}
+	return strings.Join(append(parts, h.faultCounts()...), ", ")
+}
+
+func (h highlights) faultCounts() (parts []string) {
 	if h.Faults > 0 {
 		parts = append(parts, text.Plural(h.Faults, "fault"))
 	}
 	if h.Actions > 0 {
 		parts = append(parts, text.Plural(h.Actions, "operator action"))
 	}
-	return strings.Join(parts, ", ")
+	return parts
+}
+
+// labelled joins parts after a label. It returns "" if there are none.
+func labelled(label string, parts []string) string {
+	if len(parts) == 0 {
+		return ""
+	}
+	return label + strings.Join(parts, ", ")
 }
 
 // Times is Rest with the further times that the pages show for one scenario.
@@ -259,4 +295,4 @@ func (h highlights) Times() string {
 }
 
 // String has all figures on one line.
-func (h highlights) String() string { return text.JoinSome(", ", h.Loss(), h.Rest()) }
+func (h highlights) String() string { return text.JoinSome(", ", h.Application(), h.Loss(), h.Rest()) }

@@ -144,6 +144,7 @@ type reportPage struct {
 	Broken             []string // errors of the harness
 	Failures, Warnings []diagnosisView
 	Instances          []*instance
+	CrashPoints        []history.CrashPoint
 	App                []claimView // about the application, the gravest first
 	Open, Passed       []claimView // about the cluster
 	Folded             []claimView // an early end left them without a verdict
@@ -185,6 +186,7 @@ func ReportHTML(p reports.Proof, h *history.History, logs Logs) ([]byte, error) 
 	r.Broken = p.HarnessErrors()
 	r.claims()
 	r.diagnoses(h)
+	r.CrashPoints = history.CrashPoints(h)
 	r.Instances, r.Costs = instancesOf(h), costTables(p.Claims)
 	t := p.Tally()
 	r.Reason, r.Tally = lead(p), "none checked"

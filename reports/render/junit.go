@@ -139,6 +139,8 @@ func junitClaim(p reports.Proof, r reports.ClaimResult) junitCase {
 	switch {
 	case notRun != "":
 		c.Skipped = &junitProblem{Message: notRun}
+	case r.Satisfied && r.Claim.Information: // CI systems would count a plain test case as a pass
+		c.Skipped = &junitProblem{Message: "information only: " + r.Result.Reason}
 	case r.Satisfied:
 		c.Out += "\n" + r.Result.Reason
 	case r.Claim.Information:

@@ -47,6 +47,21 @@ func TestNoZeroLossAboveARunThatDidNotPass(t *testing.T) {
 	}
 }
 
+func TestAnApplicationsResultsComeFirst(t *testing.T) {
+	h := sample.SmallHistory()
+	h.Traffic = []*history.Traffic{{At: second, Done: second + 1, Kind: history.AppPublish, Instance: "shop",
+		Subject: "orders", Stream: "ORDERS", Seq: 1, Reply: true, Outcome: history.OK}}
+	h.Events = append(h.Events,
+		history.CrashPoint{App: "<img>", When: "before a write to stream ORDERS", Fault: "kill-at-publish"}.Event())
+	_, all := sample.Outputs(t, h, sample.Evidence("chaos", sample.Intact(),
+		sample.Positive("app-publishes", "No publish is lost.", check.Application{Aspect: check.AppPublishes})))
+	delete(all, "why")
+	delete(all, "junit")
+	sample.WantInOrder(t, all, "your application: 1 published message checked", "acknowledged writes lost")
+	sample.WantInOrder(t, map[string]string{"report": all["report"]},
+		"Crash points", "<img>", "before a write to stream ORDERS", "never hit")
+}
+
 func TestLostRevisionsAreCountedAndLead(t *testing.T) {
 	h := sample.SmallHistory()
 	for i := int64(1); i <= 3; i++ {

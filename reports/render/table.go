@@ -147,7 +147,12 @@ func scenarioRow(p reports.Proof) row {
 	if p.Evidence.Repeats != "" {
 		r.extras = slices.Insert(r.extras, 1, "repeated")
 	}
-	if hasOwnReason(p) {
+	switch {
+	case p.Status == reports.StatusFail && len(p.Failed()) > 0: // the claims follow, and the headline has the reason
+		if p.EndedEarly() {
+			r.extras = slices.Insert(r.extras, 1, "stopped early")
+		}
+	case hasOwnReason(p):
 		r.extras = []string{text.Ellipsis(p.Reason(), reports.MaxQuoted)}
 	}
 	return r
@@ -199,7 +204,7 @@ func claimRow(c reports.ClaimResult) row {
 	if n := len(c.Result.Warnings); n > 0 {
 		r.lines = []string{text.Plural(n, "warning")}
 	}
-	if c.Claim.Information && c.Satisfied { // its PASS is not counted as verified, because it cannot fail the run
+	if c.Claim.Information && c.Satisfied {
 		r.lines = append(r.lines, "information only")
 	}
 	limits := thresholds(c)
@@ -238,12 +243,15 @@ func thresholds(c reports.ClaimResult) []check.Threshold {
 	}
 	all = slices.DeleteFunc(all, check.Threshold.Holds)
 	// A rule without a parameter broke. Every checker counts how often, under the name of the code.
-	name := strings.ReplaceAll(c.Result.Code, "-", "_")
+	name := figureOfCode(c.Result)
 	if n, _ := c.Result.Figure(name); len(all) == 0 && n > 0 && !c.IsMeasured() {
 		all = append(all, check.Threshold{Figure: check.Figure{Name: name, Value: n}, Bound: check.AtMost(name, 0)})
 	}
 	return all
 }
+
+// figureOfCode returns the name of the figure that counts the violations with the result's code.
+func figureOfCode(r check.Result) string { return strings.ReplaceAll(r.Code, "-", "_") }
 
 // verdictWord is the word for a claim's result in tables and reports.
 func verdictWord(r reports.ClaimResult, notRun bool) (word, tone string) {
@@ -254,6 +262,8 @@ func verdictWord(r reports.ClaimResult, notRun bool) (word, tone string) {
 		return "FAIL, expected", toneGood
 	case r.Claim.NegativeControl() && !r.Stalled():
 		return "DID NOT FAIL", toneBad
+	case r.Satisfied && r.Claim.Information: // it cannot fail the run, so it is not shown as a pass
+		return "INFO", toneMuted
 	case r.Satisfied:
 		return "PASS", toneGood
 	case r.Claim.Information:
@@ -268,7 +278,7 @@ func verdictWord(r reports.ClaimResult, notRun bool) (word, tone string) {
 // ones.
 func headline(r check.Result) []check.Figure {
 	figures := measured(r)
-	name := strings.ReplaceAll(r.Code, "-", "_")
+	name := figureOfCode(r)
 	slices.SortStableFunc(figures, func(a, b check.Figure) int {
 		switch {
 		case a.Name == name && b.Name != name:

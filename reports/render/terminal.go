@@ -48,29 +48,40 @@ func (s screen) colourWord(lines, word, tone string) string {
 // scenarios, although each gets at least one.
 const maxProblems = 5
 
-// Headline summarizes a run. It lists the scenarios that did not pass with their diagnoses, most severe first. Then
-// come the warnings, what was not checked, and totals for lost writes, the longest gap and faults.
-func Headline(proofs []reports.Proof) string { return strings.TrimSpace(plainScreen.headline(proofs)) }
+// Headline summarizes a run. It lists the scenarios that did not pass with their diagnoses. Then come the warnings,
+// what was not checked, and totals for lost writes, the longest gap and faults. The most severe failure comes last, so
+// that it has not scrolled off the screen when the run ends.
+func Headline(proofs []reports.Proof) string {
+	return strings.TrimSpace(plainScreen.headline(proofs, func(p reports.Proof) string { return p.Evidence.Command }))
+}
 
-// PrintHeadline writes the [Headline] to w, with the same wrapping and colours as [PrintTable].
-func PrintHeadline(w io.Writer, proofs []reports.Proof) error {
-	if _, err := io.WriteString(w, screenOf(w).headline(proofs)); err != nil {
+// PrintHeadline writes the [Headline] to w, with the same wrapping and colours as [PrintTable]. nextCommand suggests
+// what to run after a failure.
+func PrintHeadline(w io.Writer, proofs []reports.Proof, nextCommand func(failed reports.Proof) string) error {
+	if _, err := io.WriteString(w, screenOf(w).headline(proofs, nextCommand)); err != nil {
 		return fmt.Errorf("print headline: %w", err)
 	}
 	return nil
 }
 
-func (s screen) headline(proofs []reports.Proof) string {
+func (s screen) headline(proofs []reports.Proof, nextCommand func(reports.Proof) string) string {
 	var blocks []string
 	bad := reports.NotPassed(proofs)
+	gravest, hasFailure := reports.Gravest(proofs)
 	for _, proof := range bad[:min(len(bad), maxProblems)] {
 		word := proof.Status.Word()
 		// lead is the reason for the status, and statusClass is its tone.
 		blocks = append(blocks,
 			s.colourWord(s.wrap("", word+" "+proof.Evidence.Name()+": "+lead(proof)), word, statusClass(proof.Status)))
-		failures := proof.Failures()
-		for _, diagnosis := range failures[:min(len(failures), max(1, maxProblems/len(bad)))] {
-			blocks = append(blocks, s.colourWord(formatBlock(diagnosis, "", s.columns), diagnosis.Claim, toneBad))
+		failures := distinctFailures(proof)
+		shown := max(1, maxProblems/len(bad))
+		if hasFailure && proof.Evidence.Name() == gravest.Evidence.Name() && len(failures) > 0 {
+			_, failures = splitConsequences(failures) // the closing block has the first failure and its consequences
+			shown--
+		}
+		for _, f := range failures[:min(len(failures), shown)] {
+			block := text.Wrap("", text.OneLine(diagnosisTitle(f.Diagnosis)), s.columns) + formatFields(f.fields(), s.columns)
+			blocks = append(blocks, s.colourWord(block, f.Claim, toneBad))
 		}
 	}
 	if more := len(bad) - maxProblems; more > 0 {
@@ -84,11 +95,53 @@ func (s screen) headline(proofs []reports.Proof) string {
 		rest += s.wrap(reports.NotExaminedLabel, what)
 	}
 	totals := highlightsOfAll(proofs)
-	// The lines are lost writes, messages that were removed as expected, and gaps and faults.
-	for _, line := range []string{totals.Loss(), totals.Gone(), totals.Rest()} {
+	// The lines are the application's results, lost writes, messages that were removed as expected, and gaps and faults.
+	for _, line := range []string{totals.Application(), totals.Loss(), totals.Gone(), totals.Rest()} {
 		if line != "" {
 			rest += s.wrap("", line)
 		}
 	}
-	return strings.Join(append(blocks, rest), "\n")
+	blocks = append(blocks, rest)
+	if hasFailure {
+		blocks = append(blocks, s.closingBlock(gravest, nextCommand(gravest))+"\n")
+	}
+	return strings.Join(blocks, "\n")
+}
+
+// maxConsequences is how many consequences of a failure the closing block describes.
+const maxConsequences = 3
+
+// splitConsequences divides the failures after the first into consequences of the first, and the others.
+func splitConsequences(failures []distinctFailure) (consequences, others []distinctFailure) {
+	for _, f := range failures[1:] {
+		if f.Follows == failures[0].Claim && len(consequences) < maxConsequences {
+			consequences = append(consequences, f)
+		} else {
+			others = append(others, f)
+		}
+	}
+	return consequences, others
+}
+
+// closingBlock describes the first failure of p and its consequences, and suggests the command next.
+func (s screen) closingBlock(p reports.Proof, next string) string {
+	failures := distinctFailures(p)
+	first := failures[0]
+	consequences, _ := splitConsequences(failures)
+	var fields []field
+	for _, f := range first.fields() {
+		if f.label != labelLedTo || len(consequences) == 0 {
+			fields = append(fields, f)
+			continue
+		}
+		for _, c := range consequences { // in place of their mere IDs
+			fields = append(fields, field{labelLedTo, diagnosisTitle(c.Diagnosis) + ": " + c.Observed})
+		}
+	}
+	title := "In short, " + p.Evidence.Name() + " failed " + diagnosisTitle(first.Diagnosis) + ":"
+	block := s.colourWord(s.wrap("", title), first.Claim, toneBad) + formatFields(fields, s.columns)
+	if next != "" { // not wrapped, so that it can be copied
+		block += fieldLabel("Next") + text.OneLine(next) + "\n"
+	}
+	return block
 }

@@ -1,0 +1,61 @@
+package render_test
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/unibus/unibus/reports"
+	"github.com/unibus/unibus/reports/check"
+	"github.com/unibus/unibus/reports/render"
+)
+
+// failedProof returns a proof with one failed claim for each diagnosis.
+func failedProof(scenario string, diagnoses ...reports.Diagnosis) reports.Proof {
+	p := reports.Proof{Status: reports.StatusFail, Evidence: reports.Evidence{Scenario: scenario}, Diagnoses: diagnoses}
+	for _, d := range diagnoses {
+		p.Claims = append(p.Claims, reports.ClaimResult{Claim: reports.Claim{ID: d.Claim, Expect: check.Pass},
+			Result: check.Result{Verdict: check.Fail, Code: d.Code}})
+	}
+	return p
+}
+
+func closingOf(proofs ...reports.Proof) (before, closing string) {
+	before, closing, _ = strings.Cut(strings.Join(strings.Fields(render.Headline(proofs)), " "), "In short, ")
+	return before, closing
+}
+
+func TestAFailedRunEndsWithItsGravestScenario(t *testing.T) {
+	var proofs []reports.Proof
+	for _, code := range []string{check.CodeGapTooLong, check.CodeAckedMissing, check.CodeUnavailable} {
+		proofs = append(proofs, failedProof("of-"+code, reports.Diagnosis{Claim: "c", Code: code, Observed: code + "!"}))
+	}
+	before, closing := closingOf(proofs...)
+	const loss = check.CodeAckedMissing + "!"
+	if !strings.Contains(closing, loss) || strings.Contains(before, loss) || strings.Count(before, "!") != 2 {
+		t.Errorf("want the loss only at the end, and the other failures before it: %s\n%s", before, closing)
+	}
+}
+
+func TestAFailedRunEndsWithTheCauseAndItsConsequences(t *testing.T) {
+	_, closing := closingOf(failedProof("app",
+		reports.Diagnosis{Claim: "exit", Code: "x", Expected: "It runs.", Observed: "It ended.", Output: []string{"timeout"},
+			Consequences: []string{"loss"}},
+		reports.Diagnosis{Claim: "loss", Code: "y", Observed: "An order is lost.", Follows: "exit"},
+		reports.Diagnosis{Claim: "unrelated"}))
+	const want = "app failed exit (x): Expected It runs. Observed It ended. Output timeout " +
+		"Led to loss (y): An order is lost."
+	if closing != want {
+		t.Errorf("got %q, want %q", closing, want)
+	}
+}
+
+func TestOneFailureOfSeveralRoundsIsDescribedOnce(t *testing.T) {
+	round := func(claim string) reports.Diagnosis {
+		return reports.Diagnosis{Claim: claim, Code: check.CodeNoReason, Observed: "It gave no reason."}
+	}
+	before, closing := closingOf(failedProof("s", round("r1"), round("r2"), round("r3")))
+	const want = "s failed r1 (no-reason): Observed It gave no reason. Also r2, r3 failed in the same way."
+	if closing != want || strings.Contains(before, "no reason") {
+		t.Errorf("got %q after %q, want only %q", closing, before, want)
+	}
+}
