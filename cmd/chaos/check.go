@@ -37,8 +37,9 @@ come with a command that reproduces the problem on a new test cluster. check is 
 
 With a system account user, or with --monitor for each server, check sees every server and stream,
 but no messages. With any other user, it sees the streams of that user's account and samples their
-messages. To get both, add --account-creds or --account-context to the system account login or to
---monitor. The report lists what could not be checked.
+messages, but cannot compare replicas, so the check is incomplete. To get both, add --account-creds or
+--account-context to the system account login or to --monitor. The report lists what could not be
+checked.
 
 URL is the address of any server. It defaults to $NATS_URL, then to the selected context of the nats
 CLI, then to nats://127.0.0.1:4222. Flags and variables are the same as in the nats CLI. The
@@ -48,8 +49,8 @@ Checks, for --ignore:
 ` + checkNames() + `
 
 Exit codes: 0 no finding reaches --fail-on, 1 a finding does, 2 bad input or no server answered,
-3 part of the cluster could not be checked. --format nagios exits with 0 ok, 1 warning, 2 critical
-or 3 unknown. --format prometheus exits with 0 if the metrics were written.`,
+3 part of the cluster did not answer, or the login does not allow a check. --format nagios exits with
+0 ok, 1 warning, 2 critical or 3 unknown. --format prometheus exits with 0 if the metrics were written.`,
 		Example: `  chaos check nats://192.0.2.1:4222 --creds sys.creds
   chaos check --context sys --account-context shop
   chaos check --monitor http://192.0.2.1:8222,http://192.0.2.2:8222

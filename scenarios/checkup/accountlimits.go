@@ -33,7 +33,7 @@ func (s *snapshot) readLimits(ctx context.Context) {
 		// An archive (s.recorded) has no accountz response.
 		if len(streamsByAccount[a.key()]) > 0 && len(a.reportedBy.Operators) > 0 && !s.recorded {
 			if err := a.readJWTLimits(ctx); err != nil {
-				s.addFailure("the limits of "+a.title(), err)
+				s.recordMissing("the limits of "+a.title(), err.Error())
 			}
 		}
 		for _, st := range streamsByAccount[a.key()] {

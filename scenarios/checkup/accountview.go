@@ -93,15 +93,25 @@ func (s *snapshot) addAccountView(ctx context.Context, v *accountView) {
 	}
 	a.streamsListed = v.listErr == nil
 	if !a.streamsListed {
-		s.addFailure("some streams of "+a.title(), v.listErr)
+		s.recordAccountFailure("some streams of "+a.title(), v.listErr)
 	}
 	if v.limitsErr == nil {
 		a.Tiers = v.Tiers
 	} else if a.Tiers == nil {
-		s.addFailure("the limits of "+a.title(), v.limitsErr)
+		s.recordAccountFailure("the limits of "+a.title(), v.limitsErr)
 	}
 	s.addStreams(v, a, infos)
 	s.addConsumers(ctx, v.api, a, infos)
+}
+
+// recordAccountFailure records that an account's user could not read something. That makes the report incomplete,
+// unless the user merely lacks a permission and the servers have reported the same streams and consumers.
+func (s *snapshot) recordAccountFailure(what string, err error) {
+	if errors.Is(err, errDenied) && s.Access == serversAccess {
+		s.recordSkipped(what, "a user with more permissions ("+err.Error()+")")
+	} else {
+		s.recordMissing(what, err.Error())
+	}
 }
 
 // addStreams merges the account's stream list into the snapshot. It records offline streams, marks
@@ -133,7 +143,8 @@ func (s *snapshot) addStreams(v *accountView, a *account, infos []streamInfo) {
 }
 
 // recordListFailure records why a user could not list any streams. A failure makes the report incomplete
-// (s.recordMissing). A mere lack of access, such as an account without JetStream, only skips checks (s.recordSkipped).
+// (s.recordMissing). A mere lack of access, such as an account without JetStream, does not if another login sees
+// streams.
 func (s *snapshot) recordListFailure(v *accountView) {
 	s.whyNoStreams = v.listErr.Error()
 	what := "the streams of " + v.title()
@@ -148,7 +159,7 @@ func (s *snapshot) recordListFailure(v *accountView) {
 	case !isLackOfAccess(v.listErr), deniedOnlyAccess:
 		s.recordMissing(what, v.listErr.Error())
 	default:
-		// If this user is the only source of streams, the report's list of skipped checks already says so.
+		// If this user is the only source of streams, recordLackOfAccess reports the failure.
 		if hasOtherSource := len(s.views) > 1 || s.Access == serversAccess; hasOtherSource {
 			s.recordSkipped(what, s.howToGetAccess(accountAccess))
 		}
@@ -249,7 +260,7 @@ func (s *snapshot) addConsumers(ctx context.Context, api *accountAPI, a *account
 		mu.Lock()
 		defer mu.Unlock()
 		if err != nil {
-			s.addFailure("the consumers of "+s.label(st), err)
+			s.recordAccountFailure("the consumers of "+s.label(st), err)
 			s.unread.consumers += max(0, info.State.Consumers-len(st.Consumers))
 		}
 		for name, why := range consumers.offline {

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"net/url"
 	"slices"
@@ -25,14 +26,14 @@ import (
 // extra data into the snapshot, and its judge computes the findings.
 var assignmentChecks = []check{
 	{
-		id: "offline", about: "offline streams and consumers", needs: accountAccess,
+		id: "offline", needs: accountAccess,
 		judge: offlineAssets, probe: probeOfflineStreams,
 		severity: Critical,
 		problem:  "Streams or consumers are offline: their servers refuse to run them, so clients cannot use them",
 		fix:      "if you downgraded the servers, go back to the release that created these streams or consumers",
 	},
 	{
-		id: "orphan", about: "orphaned streams", needs: serversAccess, mayBeTransient: true, judge: orphanedStreams,
+		id: "orphan", needs: serversAccess, mayBeTransient: true, judge: orphanedStreams,
 		severity: Critical,
 		problem:  "Servers run streams that the meta leader does not know about: a restart may delete them",
 		fix:      "back up the directories of these streams from the store before you restart these servers",
@@ -101,10 +102,14 @@ func probeOfflineStreams(ctx context.Context, s *snapshot) {
 					reason: "it is assigned to servers, but none of them runs it"})
 			}
 		})
-		if err != nil {
-			failed.Store(true)
-			s.recordSkipped("offline streams on "+shortName(n.Name),
-				"a response from the subsz endpoint, or a user in the account of those streams")
+		if err == nil {
+			return
+		}
+		failed.Store(true)
+		if what := "offline streams on " + shortName(n.Name); errors.Is(err, errDenied) {
+			s.recordMissing(what, err.Error())
+		} else {
+			s.recordSkipped(what, "a response from the subsz endpoint, or a user in the account of those streams")
 		}
 	})
 	s.allRunning = len(s.notRunning) == 0 && !failed.Load()

@@ -13,7 +13,7 @@ import (
 
 var releaseChecks = []check{
 	{
-		id: "known-bugs", about: "known bugs", needs: greetingAccess, judge: knownBugs,
+		id: "known-bugs", needs: greetingAccess, judge: knownBugs,
 	},
 }
 

@@ -67,7 +67,7 @@ func TestKnownBugs(t *testing.T) {
 				c.change(s)
 			}
 			f := append(knownBugs(s), Finding{})[0]
-			text := fmt.Sprint(f, s.appendSkipped(nil))
+			text := fmt.Sprint(f, s.skipped())
 			if f.Severity != c.severity || !strings.Contains(text, c.says) ||
 				c.omits != "" && strings.Contains(text, c.omits) {
 				t.Errorf("want %q with %q and without %q: %s", c.severity, c.says, c.omits, text)

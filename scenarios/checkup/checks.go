@@ -8,7 +8,6 @@ import (
 // check is one entry of the table of checks.
 type check struct {
 	id             string // never changes: scripts ignore findings by it
-	about          string // what it looks at, for the list of what could not be checked
 	needs          access
 	mayBeTransient bool // what it finds may pass by itself: a second look decides
 	judge          func(*snapshot) []Finding

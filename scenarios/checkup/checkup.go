@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/unibus/unibus/reports/text"
 	"github.com/unibus/unibus/sut/base/await"
 )
 
@@ -63,7 +64,8 @@ func knownChecks(ids []string) error {
 
 func (s *snapshot) report(findings []Finding, ignore []string) *Report {
 	coverage := s.computeCoverage()
-	r := &Report{Cluster: s.name(), Streams: len(s.Streams), Findings: findings, Skipped: s.skipped(ignore)}
+	s.recordLackOfAccess(ignore)
+	r := &Report{Cluster: s.name(), Streams: len(s.Streams), Findings: findings, Skipped: s.skipped()}
 	r.Coverage, r.Missing = coverage, sortedUnique(s.misses)
 	for _, n := range s.Nodes {
 		r.Servers = append(r.Servers, Server{n.Name, n.Version})
@@ -109,19 +111,26 @@ func judge(s *snapshot, ignore []string) (findings []Finding, passing bool) {
 	return findings, passing
 }
 
-// skipped groups the checks that were not made by what they need.
-func (s *snapshot) skipped(ignore []string) []Skipped {
-	var out []Skipped
+// recordLackOfAccess records as missing the checks that need more access than the logins have, unless the user ignores
+// them. Such a check may have found a critical problem, so without it the report cannot call the cluster healthy.
+func (s *snapshot) recordLackOfAccess(ignore []string) {
 	for access := s.Access + 1; access <= serversAccess; access++ {
-		g := Skipped{Needs: s.howToGetAccess(access)}
+		var ids []string
 		for _, c := range checks {
 			if c.needs == access && !slices.Contains(ignore, c.id) {
-				g.Checks = append(g.Checks, c.about)
+				ids = append(ids, c.id)
 			}
 		}
-		if len(g.Checks) > 0 {
-			out = append(out, g)
+		if len(ids) > 0 {
+			// The cause precedes the long list, because Nagios output keeps only the start of a line.
+			s.recordMissing(accessTopics[access], text.Sprintf("this needs %s. It affects %d {check|checks}: %s",
+				s.howToGetAccess(access), len(ids), strings.Join(ids, ", ")))
 		}
 	}
-	return s.appendSkipped(out)
+}
+
+// accessTopics says, for use in the report, what each level of access reveals.
+var accessTopics = map[access]string{
+	accountAccess: "streams and consumers",
+	serversAccess: "servers and their replicas",
 }

@@ -10,37 +10,37 @@ import (
 
 var clusterChecks = []check{
 	{
-		id: "no-meta-leader", about: "the meta leader", needs: serversAccess, mayBeTransient: true, judge: noMetaLeader,
+		id: "no-meta-leader", needs: serversAccess, mayBeTransient: true, judge: noMetaLeader,
 		severity: Critical, problem: "JetStream has no meta leader: streams and consumers cannot be created or changed",
 		fix: "start the servers that are down",
 	},
 	{
-		id: "server-down", about: "stopped servers", needs: serversAccess, mayBeTransient: true, judge: serverDown,
+		id: "server-down", needs: serversAccess, mayBeTransient: true, judge: serverDown,
 	},
 	{
-		id: "not-a-member", about: "meta group membership", needs: serversAccess, mayBeTransient: true, judge: notAMember,
+		id: "not-a-member", needs: serversAccess, mayBeTransient: true, judge: notAMember,
 		severity: Critical, problem: "Some servers are not in the meta group: no streams are placed on them",
 		fix: "give all servers the same cluster name, routes and system account, " +
 			"then restart the servers that are not in the meta group",
 	},
 	{
-		id: "missing-routes", about: "routes", needs: serversAccess, mayBeTransient: true, judge: missingRoutes,
+		id: "missing-routes", needs: serversAccess, mayBeTransient: true, judge: missingRoutes,
 		severity: Warning,
 		problem:  "Routes between servers are missing: messages in some accounts do not reach the other server",
 		fix:      "check that each of the two servers can reach the other's cluster port, then restart one of them",
 	},
 	{
-		id: "unhealthy", about: "health checks", needs: serversAccess, mayBeTransient: true, judge: healthzFindings,
+		id: "unhealthy", needs: serversAccess, mayBeTransient: true, judge: healthzFindings,
 		severity: Warning, problem: "Servers report that they are not healthy",
 		fix: "look for the cause in /healthz?details=true on the monitoring port, and in the server's log",
 	},
 	{
-		id: "clocks-apart", about: "clocks", needs: serversAccess, judge: clocksApart,
+		id: "clocks-apart", needs: serversAccess, judge: clocksApart,
 		severity: Warning, problem: "Server clocks differ: messages with a maximum age expire too early on some servers",
 		fix: "run an NTP client, such as chrony, on every server",
 	},
 	{
-		id: "mixed-versions", about: "mixed versions", needs: serversAccess, judge: mixedVersions,
+		id: "mixed-versions", needs: serversAccess, judge: mixedVersions,
 		severity: Warning, problem: "The servers run different nats-server releases",
 		fix: "finish the upgrade, so that all servers run the same release",
 	},

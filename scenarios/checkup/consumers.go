@@ -24,32 +24,32 @@ const (
 // consumerChecks are this file's entries in the table of checks.
 var consumerChecks = []check{
 	{
-		id: "consumer-ahead", about: "consumer positions", needs: accountAccess, mayBeTransient: true,
+		id: "consumer-ahead", needs: accountAccess, mayBeTransient: true,
 		judge:    forEachConsumer(consumerAhead),
 		severity: Critical, problem: "Consumers are ahead of their stream: they will skip the next messages",
 	},
 	{
-		id: "consumer-stalled", about: "stalled consumers", needs: accountAccess, mayBeTransient: true,
+		id: "consumer-stalled", needs: accountAccess, mayBeTransient: true,
 		judge:    forEachConsumer(notDelivering, notRedelivering),
 		severity: Critical, problem: "Consumers deliver nothing, although they have pending messages and waiting clients",
 	},
 	{
-		id: "ack-window-full", about: "consumers at max_ack_pending", needs: accountAccess, mayBeTransient: true,
+		id: "ack-window-full", needs: accountAccess, mayBeTransient: true,
 		judge:    forEachConsumer(ackWindowFull),
 		severity: Critical, problem: "Consumers are stuck at max_ack_pending: they deliver no new messages",
 	},
 	{
-		id: "consumer-skipped", about: "skipped messages", needs: accountAccess, mayBeTransient: true,
+		id: "consumer-skipped", needs: accountAccess, mayBeTransient: true,
 		judge:    forEachConsumer(removedBeforeDelivery, tooFewDeliveries),
 		severity: Warning, problem: "Consumers have missed messages",
 	},
 	{
-		id: "consumer-miscounts", about: "consumer counters", needs: accountAccess, mayBeTransient: true,
+		id: "consumer-miscounts", needs: accountAccess, mayBeTransient: true,
 		judge:    forEachConsumer(consumerMiscounts),
 		severity: Warning, problem: "Consumer counters do not match the state of their stream",
 	},
 	{
-		id: "consumer-idle", about: "paused and unused consumers", needs: accountAccess, mayBeTransient: true,
+		id: "consumer-idle", needs: accountAccess, mayBeTransient: true,
 		judge:    forEachConsumer(consumerIdle),
 		severity: Note, problem: "Messages are waiting for consumers that are paused or have no client",
 	},

@@ -2,7 +2,6 @@ package checkup
 
 import (
 	"cmp"
-	"errors"
 	"slices"
 )
 
@@ -12,7 +11,7 @@ import (
 // JetStream's totals. Whatever is expected but absent is recorded in the snapshot's gaps.
 //
 // A snapshot is what the cluster reported at one moment. It has two kinds of gap: s.recordMissing makes the report
-// incomplete, and s.recordSkipped, for a lack of access, does not.
+// incomplete, and s.recordSkipped does not.
 //
 // A server that did not respond shows in up to three ways, which overlap:
 //
@@ -157,12 +156,7 @@ func (s *snapshot) countServers() Count {
 			c.Examined--
 		}
 		for endpoint, err := range n.Failed {
-			what := "the " + endpointTopics[endpoint] + " of " + shortName(n.Name)
-			if endpoint == "jsz" {
-				s.recordMissing(what, err.Error()) // even if denied: almost every check needs the streams
-			} else {
-				s.addFailure(what, err)
-			}
+			s.recordMissing("the "+endpointTopics[endpoint]+" of "+shortName(n.Name), err.Error())
 		}
 		for _, l := range n.Leaves {
 			if !known[l.Remote] && !slices.Contains(s.SilentServers, l.Remote) {
@@ -272,14 +266,4 @@ func (s *snapshot) absentMetaPeers() (absent []string, total int) {
 		total += max(len(absent)-absentBefore, absentBySize)
 	}
 	return absent, total
-}
-
-// addFailure records that what could not be read: as skipped if the user lacks the permission, and
-// otherwise as missing.
-func (g *gaps) addFailure(what string, err error) {
-	if errors.Is(err, errDenied) {
-		g.recordSkipped(what, "a user with more permissions")
-	} else {
-		g.recordMissing(what, err.Error())
-	}
 }

@@ -72,7 +72,8 @@ func TestPermissions(t *testing.T) {
 			{user: names, password: names, permissions: {publish: {deny: ["$JS.API.*.LIST", "$JS.API.*.LIST.*", "$SYS.>"]}}}
 			{user: streams, password: streams, permissions: {publish: "$JS.API.STREAM.LIST"}}
 			{user: nothing, password: nothing, permissions: {publish: "orders"}}] }
-		$SYS { users: [{user: ping, password: ping,
+		$SYS { users: [{user: nohealth, password: nohealth, permissions: {publish: {deny: "$SYS.REQ.SERVER.*.HEALTHZ"}}}
+			{user: ping, password: ping,
 			permissions: {publish: "$SYS.REQ.SERVER.PING.*", subscribe: "own.>"}}] }}`)}
 	addFilled(t, c.jetStream(t, "app"), jetstream.StreamConfig{Name: "ORDERS"})
 	for _, want := range []struct {
@@ -80,10 +81,11 @@ func TestPermissions(t *testing.T) {
 		consumers Count
 		missing   string
 	}{
-		{Login{User: "names"}, Count{1, 1}, ""},
-		{Login{User: "streams"}, Count{0, 1}, ""},
+		{Login{User: "names"}, Count{1, 1}, "a system account user who may publish to $SYS.REQ.SERVER.PING.*"},
+		{Login{User: "streams"}, Count{0, 1}, "not allowed to publish to $JS.API.CONSUMER.LIST.ORDERS"},
 		{Login{User: "nothing"}, Count{}, "not allowed to publish to $JS.API.STREAM.LIST"},
 		{Login{User: "ping", InboxPrefix: "own"}, Count{1, 1}, ""},
+		{Login{User: "nohealth"}, Count{1, 1}, "the health of n1: the user is not allowed to publish to $SYS.REQ.SERVER."},
 		{Login{User: "ping"}, Count{}, "--inbox-prefix"},
 		{Login{User: "app", JSDomain: "typo"}, Count{}, "$JS.typo.API"},
 	} {
@@ -92,6 +94,31 @@ func TestPermissions(t *testing.T) {
 		if r.Coverage.Consumers != want.consumers || !mentions(r.Missing, want.missing) ||
 			want.missing == "" && r.Missing != nil {
 			t.Errorf("%s covers %+v, and misses %q", want.login.User, r.Coverage, r.Missing)
+		}
+	}
+}
+
+func TestChecksThatTheLoginForbidsMakeTheReportIncomplete(t *testing.T) {
+	var needServers []string
+	for _, c := range checks {
+		if c.needs == serversAccess {
+			needServers = append(needServers, c.id)
+		}
+	}
+	allButReplicas := slices.DeleteFunc(slices.Clone(needServers), func(id string) bool { return id == "replicas-differ" })
+	for _, c := range []struct {
+		access  access
+		ignore  []string
+		missing string
+	}{
+		{serversAccess, nil, ""},
+		{accountAccess, allButReplicas, "It affects 1 check: replicas-differ"},
+		{accountAccess, needServers, ""},
+		{greetingAccess, needServers, "no-leader"},
+	} {
+		r := (&snapshot{Access: c.access}).report(nil, c.ignore)
+		if !mentions(r.Missing, c.missing) || c.missing == "" && r.Missing != nil {
+			t.Errorf("access %d with %d ignored checks misses %q, want %q", c.access, len(c.ignore), r.Missing, c.missing)
 		}
 	}
 }

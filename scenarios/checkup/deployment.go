@@ -84,7 +84,7 @@ func (s *snapshot) describeGaps() (lines []string) {
 		return append(lines, s.howToGetAccess(accountAccess))
 	}
 	lines = append(lines, s.misses...)
-	for _, skipped := range s.appendSkipped(nil) {
+	for _, skipped := range s.skipped() {
 		lines = append(lines, list(skipped.Checks)+": needs "+skipped.Needs)
 	}
 	return lines

@@ -28,8 +28,9 @@
 // declares the level that it needs.
 //
 // Absent data must never look like a healthy cluster, so the report lists what was not examined.
-// Something is skipped if the available access or data does not allow checking it. It is missing if
-// the cluster should have reported it and did not, which makes the report incomplete.
+// Something is missing if the cluster did not report it, or if the login may not ask for it. That
+// makes the report incomplete. Something is skipped if it only adds to the other checks, as message
+// samples do, or if no login could reveal it.
 //
 // # Terms
 //

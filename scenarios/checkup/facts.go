@@ -23,7 +23,7 @@ func (s *snapshot) howToGetAccess(a access) string {
 	if a == accountAccess {
 		return "the list of the account's streams (" + s.whyNoStreams + ")"
 	}
-	return "a system account user (--creds, --nkey), or --monitor http://HOST:8222 for each server"
+	return "a system account user who may publish to " + serverSubjectPrefix + "PING.*, or --monitor for each server"
 }
 
 // snapshot is what a cluster said at one moment.

@@ -17,8 +17,8 @@ type gaps struct {
 	misses []string
 }
 
-// recordSkipped records something that cannot be checked with the available access or data, and what is
-// needed to check it. The report stays complete.
+// recordSkipped records something that a verdict of "healthy" does not depend on, such as a message sample, and what
+// is needed to check it. The report stays complete.
 func (g *gaps) recordSkipped(what, needs string) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -28,24 +28,19 @@ func (g *gaps) recordSkipped(what, needs string) {
 	g.skips[needs] = append(g.skips[needs], what)
 }
 
-// recordMissing records something that the cluster should have reported, and why it did not. This makes the
-// report incomplete.
+// recordMissing records something that a verdict of "healthy" depends on, and why it could not be checked. This makes
+// the report incomplete.
 func (g *gaps) recordMissing(what, why string) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	g.misses = append(g.misses, what+": "+why)
 }
 
-// appendSkipped merges the recorded skips into groups, which has one entry for each need.
-func (g *gaps) appendSkipped(groups []Skipped) []Skipped {
+// skipped returns the recorded skips, with one group for each need.
+func (g *gaps) skipped() (groups []Skipped) {
 	for _, needs := range slices.Sorted(maps.Keys(g.skips)) {
-		at := slices.IndexFunc(groups, func(s Skipped) bool { return s.Needs == needs })
-		if at < 0 {
-			at = len(groups)
-			groups = append(groups, Skipped{Needs: needs})
-		}
 		// several shortens a long list, and ends it with "and N more".
-		groups[at].Checks = append(groups[at].Checks, several(sortedUnique(g.skips[needs]))...)
+		groups = append(groups, Skipped{Checks: several(sortedUnique(g.skips[needs])), Needs: needs})
 	}
 	return groups
 }

@@ -22,28 +22,33 @@ import (
 // "provisional" snapshot the two are the same.
 
 var messageChecks = []check{
-	sampler{applies: hasReplicatedMessages, needsDirectGet: true, read: contentDiffers, check: check{
-		id: "content-differs", about: "the message contents",
-		severity: Critical, problem: "Replicas return different messages for the same read",
-	}}.asCheck(),
-	sampler{applies: hasUnexplainedHoles, read: messagesLost, check: check{
-		id: "messages-lost", about: "the cause of the sequence gaps",
-		severity: Warning, problem: "Servers have dropped messages from damaged files",
-	}}.asCheck(),
-	sampler{applies: hasTimers, read: timersOverdue, check: check{
-		id: "timer-overdue", about: "the TTLs and schedules",
-		severity: Warning, problem: "Messages have not expired after their TTL, or schedules have not fired",
-	}}.asCheck(),
-	sampler{applies: hasIdleFilteredConsumers, read: messagesOverlooked, check: check{
-		id: "messages-overlooked", about: "the filtered consumers",
-		severity: Warning, problem: "Consumers report no pending messages, but their stream has undelivered messages " +
-			"that match their filter",
-	}}.asCheck(),
-	sampler{applies: hasOriginsToSample, read: newestNotCopied, check: check{
-		id: "source-stale", about: "the newest mirrored or sourced messages",
-		severity: Warning,
-		problem:  "Mirrors or sources report no lag, but are missing the newest messages of their origin stream",
-	}}.asCheck(),
+	sampler{about: "the message contents",
+		applies: hasReplicatedMessages, needsDirectGet: true, read: contentDiffers, check: check{
+			id:       "content-differs",
+			severity: Critical, problem: "Replicas return different messages for the same read",
+		}}.asCheck(),
+	sampler{about: "the cause of the sequence gaps",
+		applies: hasUnexplainedHoles, read: messagesLost, check: check{
+			id:       "messages-lost",
+			severity: Warning, problem: "Servers have dropped messages from damaged files",
+		}}.asCheck(),
+	sampler{about: "the TTLs and schedules",
+		applies: hasTimers, read: timersOverdue, check: check{
+			id:       "timer-overdue",
+			severity: Warning, problem: "Messages have not expired after their TTL, or schedules have not fired",
+		}}.asCheck(),
+	sampler{about: "the filtered consumers",
+		applies: hasIdleFilteredConsumers, read: messagesOverlooked, check: check{
+			id:       "messages-overlooked",
+			severity: Warning, problem: "Consumers report no pending messages, but their stream has undelivered messages " +
+				"that match their filter",
+		}}.asCheck(),
+	sampler{about: "the newest mirrored or sourced messages",
+		applies: hasOriginsToSample, read: newestNotCopied, check: check{
+			id:       "source-stale",
+			severity: Warning,
+			problem:  "Mirrors or sources report no lag, but are missing the newest messages of their origin stream",
+		}}.asCheck(),
 }
 
 // storedMessage is a STREAM.MSG.GET result without its subject and payload.

@@ -28,13 +28,13 @@ const (
 // originChecks are this file's entries in the table of checks.
 var originChecks = []check{
 	{
-		id: "source-incomplete", about: "missing messages in mirrors and sources", needs: accountAccess, mayBeTransient: true,
+		id: "source-incomplete", needs: accountAccess, mayBeTransient: true,
 		judge:    forEachOrigin(aheadOfOrigin, copyingStalled, originRecreated, fewerThanOrigin),
 		severity: Critical,
 		problem:  "Mirrors or sources are missing messages from their origin stream, and are not fetching them",
 	},
 	{
-		id: "source-behind", about: "mirror and source lag", needs: accountAccess, mayBeTransient: true,
+		id: "source-behind", needs: accountAccess, mayBeTransient: true,
 		judge:    forEachOrigin(sourceBehind),
 		severity: Warning, problem: "Mirrors or sources are behind their origin stream",
 	},

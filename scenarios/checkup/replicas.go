@@ -27,18 +27,18 @@ import (
 // replicaChecks are this file's entries in the table of checks.
 var replicaChecks = []check{
 	{
-		id: "replicas-differ", about: "differences between replicas", needs: serversAccess, mayBeTransient: true,
+		id: "replicas-differ", needs: serversAccess, mayBeTransient: true,
 		judge:    forEachStream(replicasDiffer),
 		severity: Critical, problem: "Stream replicas differ: what clients read depends on which server is the leader",
 	},
 	{
-		id: "consumer-replicas-differ", about: "consumer replicas", needs: serversAccess, mayBeTransient: true,
+		id: "consumer-replicas-differ", needs: serversAccess, mayBeTransient: true,
 		judge:    forEachConsumer(consumerReplicasDiffer),
 		severity: Critical,
 		problem:  "Consumer replicas differ: after a leader change, messages may be redelivered or skipped",
 	},
 	{
-		id: "replica-behind", about: "replica lag", needs: accountAccess, mayBeTransient: true,
+		id: "replica-behind", needs: accountAccess, mayBeTransient: true,
 		judge:    forEachStream(replicaBehind, peerBehind),
 		severity: Warning, problem: "Replicas are lagging or offline: they cannot take over if the leader fails",
 	},

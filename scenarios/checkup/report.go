@@ -65,8 +65,7 @@ type Count struct {
 	Expected int `json:"expected"`
 }
 
-// Skipped is a group of checks that could not be made. Needs says what they require, such as more
-// access.
+// Skipped is a group of additional checks that could not be made. Needs says what they require.
 type Skipped struct {
 	Checks []string `json:"checks"`
 	Needs  string   `json:"needs"`
@@ -81,7 +80,7 @@ type Report struct {
 	Skipped  []Skipped `json:"skipped,omitempty"`
 
 	Coverage Coverage `json:"coverage"`
-	// Missing lists what the cluster should have reported with the given access, but did not. If it is
+	// Missing lists what the cluster did not report, and what the login did not allow to check. If it is
 	// not empty, the report is incomplete.
 	Missing []string `json:"missing,omitempty"`
 

@@ -23,27 +23,27 @@ const expiryGrace = 10 * time.Second
 // retentionChecks are this file's entries in the table of checks.
 var retentionChecks = []check{
 	{
-		id: "stream-full", about: "full streams", needs: accountAccess, mayBeTransient: true,
+		id: "stream-full", needs: accountAccess, mayBeTransient: true,
 		judge:    forEachStream(streamFull),
 		severity: Warning, problem: "Streams have reached a limit and reject new messages",
 	},
 	{
-		id: "over-limit", about: "stream limits", needs: accountAccess, mayBeTransient: true,
+		id: "over-limit", needs: accountAccess, mayBeTransient: true,
 		judge:    forEachStream(forEachReplicaState(overLimit)),
 		severity: Warning, problem: "Streams keep messages that their limits should have removed",
 	},
 	{
-		id: "stream-miscounts", about: "stream counters", needs: accountAccess, mayBeTransient: true,
+		id: "stream-miscounts", needs: accountAccess, mayBeTransient: true,
 		judge:    forEachStream(forEachReplicaState(impossibleState)),
 		severity: Warning, problem: "Stream counters contradict each other",
 	},
 	{
-		id: "messages-stranded", about: "work queues and interest streams", needs: accountAccess, mayBeTransient: true,
+		id: "messages-stranded", needs: accountAccess, mayBeTransient: true,
 		judge:    forEachStream(strandedMessages),
 		severity: Warning, problem: "Work queues or interest streams keep messages that no consumer will deliver",
 	},
 	{
-		id: "messages-dropped", about: "undelivered messages", needs: accountAccess, mayBeTransient: true,
+		id: "messages-dropped", needs: accountAccess, mayBeTransient: true,
 		judge:    messagesDropped,
 		severity: Warning, problem: "Work queues or interest streams have removed messages that were never delivered",
 	},

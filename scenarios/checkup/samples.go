@@ -36,6 +36,7 @@ var (
 // stays unconfirmed, which makes the report incomplete. A third snapshot keeps these results.
 type sampler struct {
 	check
+	about          string                // what the samples show, for the list of what was not checked
 	applies        func(streamView) bool // selects the streams to read
 	needsDirectGet bool                  // the stream must have allow_direct
 	// read returns the violations that it has found, even if a later request fails.

@@ -87,11 +87,11 @@ func TestRealServer(t *testing.T) {
 	}
 	for _, source := range []checkup.Source{system, monitor} {
 		ids, r := check(t, source)
-		if !slices.Equal(ids, []string{"one-replica", "sync-interval"}) || len(r.Skipped) > 0 {
-			t.Errorf("%T finds %q, and skips %v", source, ids, r.Skipped)
+		if !slices.Equal(ids, []string{"one-replica", "sync-interval"}) || len(r.Skipped)+len(r.Missing) > 0 {
+			t.Errorf("%T finds %q, skips %v and misses %q", source, ids, r.Skipped, r.Missing)
 		}
 	}
-	if ids, r := check(t, app); !slices.Equal(ids, []string{"one-replica"}) || len(r.Skipped) != 1 {
-		t.Errorf("a user of the account finds %q, and %v is skipped", ids, r.Skipped)
+	if ids, r := check(t, app); !slices.Equal(ids, []string{"one-replica"}) || len(r.Missing) != 1 {
+		t.Errorf("a user of the account finds %q, and misses %q", ids, r.Missing)
 	}
 }

@@ -11,71 +11,71 @@ import (
 
 var settingChecks = []check{
 	{
-		id: "storage-full", about: "disk and memory limits", needs: serversAccess, judge: storageFull,
+		id: "storage-full", needs: serversAccess, judge: storageFull,
 		severity: Warning, problem: "JetStream storage is nearly full: at the limit, publishes fail",
 		fix: "raise max_file_store or max_memory_store in the jetstream block, or limit a stream: " +
 			"`nats stream edit STREAM --max-bytes 1GB`",
 	},
 	{
-		id: "account-full", about: "account limits", needs: accountAccess, judge: accountFull,
+		id: "account-full", needs: accountAccess, judge: accountFull,
 		problem: "Accounts are at or near their JetStream limits: at a limit, " +
 			"publishes or the creation of streams and consumers fail",
 		fix: "raise the limit in the account's jetstream block or JWT, or delete unused data: `nats stream report`",
 	},
 	{
-		id: "one-replica", about: "single replicas", needs: accountAccess, judge: oneReplica,
+		id: "one-replica", needs: accountAccess, judge: oneReplica,
 		severity: Warning,
 	},
 	{
-		id: "even-replicas", about: "even replica counts", needs: accountAccess, judge: evenReplicas,
+		id: "even-replicas", needs: accountAccess, judge: evenReplicas,
 	},
 	{
-		id: "one-zone", about: "zones", needs: serversAccess, judge: oneZone,
+		id: "one-zone", needs: serversAccess, judge: oneZone,
 		severity: Warning, problem: "Streams lose their quorum if one zone fails",
 	},
 	{
-		id: "async-persist", about: "persist modes", needs: accountAccess, judge: asyncPersist,
+		id: "async-persist", needs: accountAccess, judge: asyncPersist,
 		severity: Warning,
 		problem:  "Streams acknowledge messages before writing them: a server crash can lose acknowledged messages",
 		fix:      "persist_mode cannot be changed, so copy the messages into a new stream that does not set it",
 	},
 	{
-		id: "temporary-store", about: "store directories", needs: serversAccess, judge: temporaryStore,
+		id: "temporary-store", needs: serversAccess, judge: temporaryStore,
 		severity: Warning,
 		problem:  "Streams are stored in a temporary directory: a reboot or a new container can lose them all",
 		fix: "on one server at a time: stop the server, move the directory to a persistent disk or volume, " +
 			"and set store_dir",
 	},
 	{
-		id: "sync-interval", about: "sync interval", needs: serversAccess, judge: syncInterval,
+		id: "sync-interval", needs: serversAccess, judge: syncInterval,
 		severity: Warning,
 		fix: "set sync_interval: always in the jetstream block, and restart the servers one by one; " +
 			"writes become slower",
 	},
 	{
-		id: "certificate-ends", about: "certificates", needs: serversAccess, judge: expiringCertificates,
+		id: "certificate-ends", needs: serversAccess, judge: expiringCertificates,
 		problem: "Certificates expire soon or have expired: new connections fail after the expiry",
 		fix:     "replace the certificates, then reload the servers: `nats-server --signal reload`",
 	},
 	{
-		id: "connections-full", about: "connection limits", needs: serversAccess, judge: connectionsFull,
+		id: "connections-full", needs: serversAccess, judge: connectionsFull,
 		severity: Warning, problem: "Servers are close to max_connections: at the limit, they refuse new clients",
 		fix: "raise max_connections, and keep the open file limit (LimitNOFILE) above it",
 	},
 	{
-		id: "no-authentication", about: "authentication", needs: greetingAccess, judge: noAuthentication,
+		id: "no-authentication", needs: greetingAccess, judge: noAuthentication,
 		probe:    probeAnonymousLogins,
 		severity: Warning, problem: "Anyone who can reach these ports can connect without credentials",
 		fix: "remove no_auth_user, and add users outside the system account: " +
 			"https://docs.nats.io/running-a-nats-service/configuration/securing_nats/auth_intro",
 	},
 	{
-		id: "no-tls", about: "TLS", needs: greetingAccess, judge: noTLS,
+		id: "no-tls", needs: greetingAccess, judge: noTLS,
 		severity: Warning, problem: "Passwords and messages cross the network in plain text",
 		fix: "add a tls block: https://docs.nats.io/running-a-nats-service/configuration/securing_nats/tls",
 	},
 	{
-		id: "large-payload", about: "payload limit", needs: serversAccess, judge: largePayload,
+		id: "large-payload", needs: serversAccess, judge: largePayload,
 		severity: Note, problem: "max_payload is very large: one large message can delay all other messages",
 		fix: "set max_payload to 8MB or less",
 	},

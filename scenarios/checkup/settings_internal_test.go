@@ -110,7 +110,7 @@ func TestPortsBesideThatOfClients(t *testing.T) {
 	} {
 		s := recorded(t, healthy)
 		noError(t, json.Unmarshal([]byte("{"+c.varz+"}"), &s.node("n1").varz))
-		text := fmt.Sprint(noTLS(s), noAuthentication(s), expiringCertificates(s), s.appendSkipped(nil))
+		text := fmt.Sprint(noTLS(s), noAuthentication(s), expiringCertificates(s), s.skipped())
 		if !strings.Contains(text, c.says) || strings.Contains(text, c.omits) {
 			t.Errorf("%s: want %q without %q: %s", c.varz, c.says, c.omits, text)
 		}

@@ -15,23 +15,23 @@ var streamChecks = slices.Concat(groupChecks, replicaChecks, consumerChecks, ret
 
 var groupChecks = []check{
 	{
-		id: "no-leader", about: "leaders", needs: accountAccess, mayBeTransient: true, judge: noLeader,
+		id: "no-leader", needs: accountAccess, mayBeTransient: true, judge: noLeader,
 		severity: Critical, problem: "Streams or consumers have no leader: clients cannot use them",
 		fix: "wait ten seconds for an election to finish; if there is still no leader, " +
 			"start the servers that hold the replicas",
 	},
 	{
-		id: "group-split", about: "Raft group leaders and members", needs: serversAccess, mayBeTransient: true,
+		id: "group-split", needs: serversAccess, mayBeTransient: true,
 		judge:    ofGroups(twoLeaders, orphanedReplica, absentReplica, membersDiffer),
 		severity: Critical, problem: "Servers disagree about the leader or the members of a stream or consumer",
 	},
 	{
-		id: "group-size", about: "the number of replicas", needs: accountAccess, mayBeTransient: true,
+		id: "group-size", needs: accountAccess, mayBeTransient: true,
 		judge:    ofGroups(wrongSize),
 		severity: Warning, problem: "Streams or consumers do not have the configured number of replicas",
 	},
 	{
-		id: "config-differs", about: "replica configurations", needs: serversAccess, mayBeTransient: true,
+		id: "config-differs", needs: serversAccess, mayBeTransient: true,
 		judge:    ofGroups(configsDiffer),
 		severity: Critical, problem: "Replicas have different configurations: behaviour can change when the leader changes",
 	},

@@ -11,12 +11,12 @@ import (
 // subjectChecks are this file's entries in the table of checks.
 var subjectChecks = []check{
 	{
-		id: "subjects-overlap", about: "overlapping subjects", needs: accountAccess, mayBeTransient: true,
+		id: "subjects-overlap", needs: accountAccess, mayBeTransient: true,
 		judge:    subjectsOverlap,
 		severity: Warning, problem: "Subjects or filters overlap: a message is stored or processed twice",
 	},
 	{
-		id: "filter-unmatched", about: "filters", needs: accountAccess, judge: forEachConsumer(filterUnmatched),
+		id: "filter-unmatched", needs: accountAccess, judge: forEachConsumer(filterUnmatched),
 		severity: Warning, problem: "Consumers have filters that match none of their stream's subjects",
 	},
 }

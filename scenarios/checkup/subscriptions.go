@@ -22,7 +22,7 @@ const maxSubscriptions = 50_000
 
 // subscriptionChecks are this file's entries in the table of checks.
 var subscriptionChecks = []check{{
-	id: "stream-not-subscribed", about: "the subscriptions of streams", needs: serversAccess, mayBeTransient: true,
+	id: "stream-not-subscribed", needs: serversAccess, mayBeTransient: true,
 	probe: probeSubscriptions, judge: forEachStream(notSubscribed), severity: Critical,
 	problem: "Streams are not subscribed to their subjects: messages published there are not stored",
 }}
@@ -64,7 +64,7 @@ func probeSubscriptions(ctx context.Context, s *snapshot) {
 		what := "the subscriptions of streams on " + at.node.Name
 		subjects, err := at.node.subscriptions(ctx, at.account)
 		if err != nil {
-			s.addFailure(what, err)
+			s.recordMissing(what, err.Error())
 			return
 		}
 		if len(subjects) >= maxSubscriptions {

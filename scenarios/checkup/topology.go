@@ -18,32 +18,32 @@ import (
 // access to every server's monitoring data.
 var topologyChecks = []check{
 	{
-		id: "jetstream-unavailable", about: "the JetStream API", mayBeTransient: true,
+		id: "jetstream-unavailable", mayBeTransient: true,
 		judge:    func(s *snapshot) []Finding { return findingFrom(s.Unavailable) },
 		severity: Critical, problem: "JetStream refuses requests, because it has no meta leader",
 		fix: "start the servers that are down",
 	},
 	{
-		id: "meta-split", about: "split meta groups", needs: serversAccess, mayBeTransient: true,
+		id: "meta-split", needs: serversAccess, mayBeTransient: true,
 		judge:    inBothSnapshots(metaSplit),
 		severity: Critical, problem: "JetStream has several meta leaders: their streams and consumers diverge",
 		fix: "back up the streams on each side before you reconnect the sides, because the losing side drops whatever " +
 			"the other side does not have",
 	},
 	{
-		id: "meta-behind", about: "meta group followers", needs: serversAccess, mayBeTransient: true,
+		id: "meta-behind", needs: serversAccess, mayBeTransient: true,
 		judge: inBothSnapshots(metaBehind), severity: Warning,
 		problem: "Servers are not keeping up with the meta leader: they miss new streams and consumers",
 		fix:     "look for the cause in the logs of these servers, and restart them one at a time",
 	},
 	{
-		id: "missing-gateways", about: "gateways", needs: serversAccess, mayBeTransient: true,
+		id: "missing-gateways", needs: serversAccess, mayBeTransient: true,
 		judge:    inBothSnapshots(missingGateways),
 		severity: Critical, problem: "Gateways are missing: messages do not reach the other cluster",
 		fix: "check that the other cluster is running and that its gateway port is reachable",
 	},
 	{
-		id: "leaf-down", about: "leaf node remotes", needs: serversAccess, mayBeTransient: true,
+		id: "leaf-down", needs: serversAccess, mayBeTransient: true,
 		judge:    inBothSnapshots(leafDown),
 		severity: Warning, problem: "Leaf nodes are not connected: their accounts are cut off from the hub",
 		fix: "look for the cause in the logs of these servers, and check the URLs and credentials of their remotes",

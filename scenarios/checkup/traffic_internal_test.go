@@ -149,7 +149,7 @@ func TestUserOfAnAccountCountsTheOtherServers(t *testing.T) {
 	addFilled(t, c.jetStream(t, "app"), jetstream.StreamConfig{Name: "ORDERS", Replicas: 3})
 	r := lookOnce(t, c[:1].connect(t, "app"))
 	named := slices.ContainsFunc(r.Skipped, func(s Skipped) bool { return mentions(s.Checks, "the server n3") })
-	if r.Coverage.Servers != (Count{1, 3}) || !named || len(r.Missing) > 0 {
+	if r.Coverage.Servers != (Count{1, 3}) || !named || len(r.Missing) != 1 || !mentions(r.Missing, "replicas-differ") {
 		t.Errorf("%+v", r)
 	}
 }
