@@ -10,15 +10,17 @@ import (
 )
 
 func TestStepsAroundTheApplication(t *testing.T) {
-	const follows = "follows: [{each: a, leads_to: b, by: id}]\n"
 	for file, parts := range map[string][]string{
 		"app: {run: x}\naim: false\nfaults: [{fault: kill}]\nchecks: {app_start: 2m}": {
 			"wait up to 2m0s until the application is connected\nmark faults\n",
 			"watch the application\nevery client recovers", "1m0s until the application works again\nmark faults-end"},
-		"app: {run: x}": {"connected\nkill each client", "publish\ndeliver-twice\n", "cut-app for 12s\nmark faults\n"},
-		follows + "apps: [{name: a, run: x}, {name: b, run: x, restart: never}]": {
-			"kill-after-ack on a\nkill each client"},
+		"app: {run: x}": {"connected\nkill each client at every crash point\ndeliver-twice\n",
+			"cut-app for 12s\nredeliver unacknowledged messages\nmark faults\n"},
 		"app: {name: a, run: x, instances: 2}\nfaults: [{fault: kill-app, target: a-2}]": {"kill-app on a-2 for 5s"},
+		"app: {name: a, run: x}\nfaults: [{fault: pause, target: a}, {fault: pause, target: n1}]": {
+			"pause-app on a for 5s", "pause on nodes n1"},
+		"compose: .\nverify: {in: db, run: x}\nfaults: [{fault: kill, target: db}, {fault: isolate, target: my_cache}]": {
+			"cut off the services that 'verify' reads\ndeliver-twice", "kill-app on db for 5s", "cut-app on my_cache"},
 	} {
 		f, err := experiment.Read(write(t, file))
 		if err != nil {
@@ -47,7 +49,8 @@ func TestMistakesAboutApplications(t *testing.T) {
 		"faults: [{fault: cut-app}]":                                    "has no 'app'",
 		"follows: [{each: a, leads_to: b, by: id}]":                     "has no 'app'",
 		"app: {run: x}\nfaults: [{fault: cut-app, target: shop}]":       "no application shop",
-		"app: {run: x}\nfaults: [{fault: kill, target: application}]":   "use kill-app",
+		"app: {run: x}\nfaults: [{fault: wipe, target: application}]":   "use kill-app",
+		"compose: .\nfaults: [{fault: kill, target: n9}]":               "target \"n9\"",
 		"app: {run: x}\nfollows: [{each: a.*, leads_to: a.b, by: id}]":  "its own effect",
 		"app: {run: x}\nfollows: [{each: a, leads_to: b, by: token 0}]": "counted from 1",
 	} {

@@ -266,7 +266,11 @@ func (p *Problems) decodeScalar(n *yaml.Node, v reflect.Value, f field) any {
 		p.add(n, "%s cannot be %q%s", f.name, n.Value, vocabulary.hint(n.Value))
 		return nil
 	}
-	value, want := parseScalar(n.Value, v.Type(), f.hasJSONTag)
+	word := n.Value
+	if v.Type() == timeType {
+		word = p.withTimeStandIn(word)
+	}
+	value, want := parseScalar(word, v.Type(), f.hasJSONTag)
 	if hasUnit(f.name, n.Value) {
 		size, err := spelling.ParseSize(n.Value)
 		if err != nil {
@@ -309,7 +313,7 @@ func parseScalar(word string, t reflect.Type, foreign bool) (value any, want str
 			value = whole
 		}
 	case t == timeType:
-		want = "a time such as 2030-01-31T18:00:00Z"
+		want = "a time such as 2030-01-31T18:00:00Z, or in a script '5s ago' or 'in 5s'"
 		if at, err := spelling.ParseTime(word); err == nil {
 			value = at.Format(time.RFC3339Nano)
 		}

@@ -80,8 +80,8 @@ func TestMistakes(t *testing.T) {
 		content, want string
 		beyondSchema  bool
 	}{
-		"good":    {kill, "", false},
-		"nothing": {"", "", true},
+		"good":        {kill, "", false},
+		"only a name": {"name: a", "", true},
 		"key": {"name: a\n" + kill + "clutser: {size: 3}\n",
 			`4: the experiment has no key "clutser"; did you mean "cluster"?`, false},
 		"inner key": {"faults:\n  - fault: kill\n    targt: all\n",

@@ -55,6 +55,9 @@ type found struct {
 	objectLines []int                                    // of Objects
 	remarks     []string                                 // notes that are not about the verdict
 
+	needsFault    bool            // see [plan.Plan.NeedsFault]
+	relativeTimes []time.Duration // of the script; see script_times.go
+
 	certificates []app.Certificate
 	mapsUsers    bool // the configuration has verify_and_map
 }

@@ -105,7 +105,7 @@ func TestSteps(t *testing.T) {
 		"{fault: stop, label: a}, {fault: step-down}, {fault: heal, target: a}, {fault: kill, target: a}": "stop, " +
 			"step-down, heal of a, converge, kill of a 5s, converge",
 	} {
-		p := planOf(t, "faults: ["+faults+"]")
+		p := planOf(t, "load: [{do: publish, to: CHAOS}]\nfaults: ["+faults+"]")
 		var got []string
 		for _, s := range p.Steps {
 			words := strings.TrimSuffix(s.Verb+" of "+s.Of, " of ")

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 
 	"go.yaml.in/yaml/v3"
 )
@@ -27,7 +28,8 @@ type Problems struct {
 	dir         string   // file names in the experiment are relative to this directory
 	renameNotes []string // notes about former fault names, which are still accepted
 
-	hasScript bool // if set, ambiguous values are rejected; see script_values.go
+	hasScript     bool            // if set, ambiguous values are rejected; see script_values.go
+	relativeTimes []time.Duration // the offsets of the script's relative times so far; see script_times.go
 }
 
 // Error returns one line for each problem, in the form "chaos.yaml:7: ...".

@@ -30,7 +30,7 @@ func (f *File) plan(p *Problems) (plan.Plan, []int) {
 	made := plan.Plan{
 		Format: plan.Format, Name: f.Name, Command: plan.RunCommand(f.Source),
 		Server: f.Server(), Kind: serverKind(f.Server()), FileSystem: cluster.FileSystem(f.Cluster.FileSystem),
-		Topology: f.topology(p), Config: f.Settings, Objects: f.Objects, LeftOut: f.LeftOut,
+		Topology: f.topology(p), Config: f.Settings, Objects: f.Objects, LeftOut: f.LeftOut, NeedsFault: f.needsFault,
 		Checks: plan.Checks{
 			AllowLoss: f.Checks.LostMessages == anyLoss, LongestWriteGap: faults.Duration(f.Checks.LongestWriteGap),
 			Recovery: faults.Duration(f.Checks.Recovery), FailedPublishes: f.Checks.FailedPublishes,

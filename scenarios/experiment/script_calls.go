@@ -82,10 +82,27 @@ type messageOptions struct {
 	Headers map[string]string `yaml:"headers" doc:"further headers"`
 }
 
-// maxPayloadBytes limits the payloads of a script, without their padding. The run's history has a payload once for
-// each time that it is sent or read, and no proof (the run's result file) can be written if the history exceeds 512
-// MiB.
+// maxPayloadBytes limits the payloads of a script, without their padding, and separately its subjects and headers. The
+// run's history has a message once for each time that it is sent or read, and no proof (the run's result file) can be
+// written if the history exceeds 512 MiB.
 const maxPayloadBytes = 64 << 20
+
+// headerOverhead is roughly the memory that a header takes besides its name and value.
+const headerOverhead = 64
+
+var errTooLarge = fmt.Errorf("the script's payloads, or its subjects and headers, exceed the %d MiB that the proof "+
+	"can record: make large messages with 'size', whose padding is not recorded", maxPayloadBytes>>20)
+
+// countBytes adds the size of a step to the compiler's totals.
+func (c *compiler) countBytes(s script.Step) {
+	c.payloadBytes += len(s.Data) + len(s.Fault.Args)
+	c.envelopeBytes += len(s.Subject) + len(s.Queue) + len(s.Stream)
+	for name, values := range s.Header {
+		c.envelopeBytes += headerOverhead + len(name) + len(values[0])
+	}
+}
+
+func (c *compiler) isTooLarge() bool { return max(c.payloadBytes, c.envelopeBytes) > maxPayloadBytes }
 
 // send adds one step for each of the m.Count messages, replacing ${N} with the message's number. If data is
 // nil, each message gets a unique payload such as "m-12". headers holds the headers that the call itself sets;
@@ -115,11 +132,6 @@ func (m messageOptions) send(c *compiler, kind script.Kind, subject string, data
 		for name, value := range headers {
 			s.Header[expandCounter(name)] = []string{expandCounter(value)}
 		}
-		c.payloadBytes += len(s.Data)
-		if c.payloadBytes > maxPayloadBytes {
-			return fmt.Errorf("the script's payloads exceed the %d MiB that the proof can record: make "+
-				"large messages with 'size', whose padding is not recorded", maxPayloadBytes>>20)
-		}
 		if m.Size != nil {
 			s.Padding = *m.Size - len(s.Data)
 		}
@@ -127,7 +139,9 @@ func (m messageOptions) send(c *compiler, kind script.Kind, subject string, data
 			return fmt.Errorf("size is %d, but the payload %.40q has %d bytes: raise 'size', or give a shorter payload",
 				*m.Size, s.Data, len(s.Data))
 		}
-		c.send(s)
+		if c.send(s); c.isTooLarge() {
+			return errTooLarge
+		}
 	}
 	return nil
 }
@@ -286,6 +300,9 @@ func (a *ack) compile(c *compiler) error {
 	for _, seq := range a.Seq {
 		// The real ack subject is known only at run time, so the step names the consumer and the stream sequence.
 		c.send(script.Step{Subject: "$JS.ACK." + strings.Replace(target, "/", ".", 1), Seq: seq, Data: data})
+		if c.isTooLarge() {
+			return errTooLarge
+		}
 	}
 	return err
 }

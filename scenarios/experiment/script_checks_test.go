@@ -18,3 +18,19 @@ func TestPlanWithAScriptRejectsChecks(t *testing.T) {
 		}
 	}
 }
+
+func TestAScriptCanAllowALoss(t *testing.T) {
+	p := planOf(t, "streams: [{name: S, subjects: [s]}]\nchecks: {lost_messages: any}\nscript: [publish: s]")
+	if err := p.Check(); err != nil || !p.Checks.AllowLoss {
+		t.Errorf("the checks are %+v: %v", p.Checks, err)
+	}
+}
+
+func TestAScriptTakesNoOtherChecks(t *testing.T) {
+	for _, check := range []string{"app_recovery: 5s", "recovery: 5s"} {
+		_, err := read(t, "streams: [{name: S, subjects: [s]}]\nchecks: {"+check+"}\nscript: [publish: s]")
+		if err == nil || !strings.Contains(err.Error(), ":2: of the checks, only lost_messages") {
+			t.Errorf("%s gives %v", check, err)
+		}
+	}
+}

@@ -37,6 +37,7 @@ type compiler struct {
 	lastSent        map[string]object // the settings last sent for each STREAM or STREAM/consumer, even if deleted since
 	tracked         tracker           // the settings that the servers have; see script_settings.go
 	payloadBytes    int               // of all messages so far; see maxPayloadBytes
+	envelopeBytes   int               // of their subjects and headers
 	entriesInLine   map[int]int       // how many entries have begun in each line so far
 }
 
@@ -45,7 +46,10 @@ type compiler struct {
 func (f *File) compileScript(p *Problems, top cluster.Topology) *script.Script {
 	c := &compiler{File: f, problems: p, clusterTopology: top, lastSent: map[string]object{}, tracked: newTracker(),
 		entriesInLine: map[int]int{}}
-	for i, o := range f.Objects { // the declared streams and consumers
+	// The body of a request and a want are decoded only now.
+	p.hasScript, p.relativeTimes = true, slices.Clone(f.relativeTimes)
+	for _, i := range creationOrder(f.Objects) { // the declared streams and consumers
+		o := f.Objects[i]
 		c.entry = scriptStep{Line: f.objectLines[i]}
 		c.entriesInLine[c.entry.Line]++
 		c.reportProblem(c.create(o, f.inlineSettings(o)))
@@ -60,6 +64,10 @@ func (f *File) compileScript(p *Problems, top cluster.Topology) *script.Script {
 		}
 		if len(c.compiledSteps) > script.MaxSteps {
 			c.reportProblem(errTooLong)
+			break
+		}
+		if c.isTooLarge() {
+			c.reportProblem(errTooLarge)
 			break
 		}
 	}
@@ -100,6 +108,10 @@ func (c *compiler) compileCall() error {
 	}
 	last := &c.compiledSteps[len(c.compiledSteps)-1]
 	last.Expect = c.problems.decodeWant(c.entry.want, responseType(c.entry.call, *last))
+	// A want with fields tests the delete marker itself, as in {found: false}.
+	if g, isGet := c.entry.call.(*get); isGet && len(last.Expect.Fields) == 0 {
+		last.Expect.OfKey = g.Key != "" && g.Seq == nil
+	}
 	switch within := last.Expect.Within; {
 	case within == 0 || last.IsReadOnly(): // a read-only step is retried for that long instead
 	case last.Call().API == script.Pull:
@@ -115,12 +127,14 @@ func (c *compiler) add(s script.Step) {
 	// Several entries can share a line, so Entry says which of them this is.
 	s.Line, s.Entry = c.entry.Line, c.entriesInLine[c.entry.Line]-1
 	c.compiledSteps = append(c.compiledSteps, s)
+	c.countBytes(s)
 	c.track(s)
 }
 
 // send adds a step that the current entry's client performs. The step is a request unless s.Do says otherwise.
 func (c *compiler) send(s script.Step) {
 	s.Do = cmp.Or(s.Do, script.Request)
+	s.Data = c.problems.withTimePlaceholders(s.Data)
 	s.Async = c.entry.Async
 	s.Optional = c.entry.Optional
 	s.Timeout = faults.Duration(requestTimeout)

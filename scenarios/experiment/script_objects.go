@@ -67,6 +67,41 @@ func (e *Exported) compile(c *compiler) error {
 	return c.create(o, e.args)
 }
 
+// creationOrder returns the indexes of objects, with each origin before the streams that mirror or source it, and
+// otherwise in their given order. A mirror or source whose origin is missing starts only at its next retry, which can
+// be many seconds later.
+func creationOrder(objects []workload.Object) (order []int) {
+	streams := map[string][]int{} // by name, in any account
+	for i, o := range objects {
+		if o.StreamConfig != nil {
+			streams[o.Stream] = append(streams[o.Stream], i)
+		}
+	}
+	visited := make([]bool, len(objects)) // two streams may source each other
+	var visit func(i int)
+	visit = func(i int) {
+		if visited[i] {
+			return
+		}
+		visited[i] = true
+		if config := objects[i].StreamConfig; config != nil {
+			for _, origin := range append(slices.Clone(config.Sources), config.Mirror) {
+				if origin == nil {
+					continue
+				}
+				for _, k := range streams[origin.Name] {
+					visit(k)
+				}
+			}
+		}
+		order = append(order, i)
+	}
+	for i := range objects {
+		visit(i)
+	}
+	return order
+}
+
 // inlineSettings returns the JetStream settings that the experiment file itself states for o, or nil.
 func (f *File) inlineSettings(o workload.Object) object {
 	inAccount := func(account string) bool { return cmp.Or(account, f.Account) == cmp.Or(o.Account, f.Account) }

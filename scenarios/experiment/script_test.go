@@ -151,3 +151,39 @@ func TestPayloadsThatNoProofCouldHoldAreRefused(t *testing.T) {
 		t.Error(err)
 	}
 }
+
+func TestAnOriginIsCreatedBeforeItsCopies(t *testing.T) {
+	f, err := read(t, `buckets: [{name: b}]
+streams:
+  - {name: M, mirror: {name: A}}
+  - {name: A, sources: [{name: KV_b}, {name: B}]}
+  - {name: B, subjects: [b], sources: [{name: A}]}
+consumers: [{stream: M, name: c}]
+script: [publish: b]`)
+	if err != nil {
+		t.Fatal(err)
+	}
+	var got []string
+	for _, s := range f.Plan().Script.Steps[:5] {
+		got = append(got, s.Call().Stream+s.Call().Consumer)
+	}
+	if order, want := strings.Join(got, " "), "KV_b B A M Mc"; order != want {
+		t.Errorf("the script creates %s, want %s", order, want)
+	}
+}
+
+func TestEveryPartOfAMessageCountsTowardsTheSizeLimit(t *testing.T) {
+	long := strings.Repeat("x", 500_000)
+	for name, steps := range map[string][]string{
+		"payload":    {"publish: {subject: s, count: 19000, data: " + long + "}"},
+		"subject":    {"publish: {count: 19000, subject: " + long + "}"},
+		"header":     {"publish: {subject: s, count: 19000, headers: {A: " + long + "}}"},
+		"message ID": {"publish: {subject: s, count: 19000, id: " + long + "}"},
+		"ack subject": {"consumer: {stream: S, name: " + long + "}",
+			"ack: {consumer: " + long + ", seq: [1" + strings.Repeat(", 1", 200) + "]}"},
+	} {
+		if _, err := readScript(t, steps...); !strings.Contains(fmt.Sprint(err), "exceed the 64 MiB") {
+			t.Errorf("a long %s gives %.200v", name, err)
+		}
+	}
+}

@@ -106,7 +106,10 @@ func (p *Problems) decodeWantedValue(n *yaml.Node, t reflect.Type, target respon
 	if target.ofMessages && target.path == "data" { // the payload of a received message
 		t = payloadType
 	}
-	switch {
+	switch _, isRelative := parseRelativeTime(n.Value); {
+	case isRelative && t == timeType:
+		p.add(n, "%s cannot be %q: a wanted time must be a date", target.name, n.Value)
+		return script.Value{}
 	case n.Kind != yaml.ScalarNode || n.Tag == "!!null":
 		p.add(n, "%s needs a single value", target.name)
 		return script.Value{}

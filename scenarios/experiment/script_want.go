@@ -156,7 +156,16 @@ func (p *Problems) decodeAssertion(n *yaml.Node, at responseField, test string) 
 		items = n.Content
 	}
 	for _, item := range items {
-		f.Want = append(f.Want, p.decodeWantedValue(cmp.Or(item.Alias, item), itemType, at))
+		item = cmp.Or(item.Alias, item)
+		if isHeader := at.ofMessages && at.isMapEntry; isHeader && item.Tag == "!!null" && item.Value != "" {
+			f.Want = append(f.Want, script.Value{}) // this message lacks the header
+		} else {
+			f.Want = append(f.Want, p.decodeWantedValue(item, itemType, at))
+		}
+	}
+	// A header that no message has is absent as a whole.
+	if at.ofMessages && !slices.ContainsFunc(f.Want, func(v script.Value) bool { return v.Type != script.TypeAbsent }) {
+		f.Want = script.Values{}
 	}
 	return f
 }

@@ -156,7 +156,7 @@ func TestMessagesKeepTheirPayloadsAndHeaders(t *testing.T) {
 		{Subject: "s"},
 	}, map[string][]string{
 		holds: {`data: [!!binary /wD+, "a, b", ""]`, `data: [!!binary /wD+, !!binary YSwgYg==, ""]`, "data: {not: a}",
-			`headers.a.0: ""`, "headers.b.0: null"},
+			`headers.a.0: ["", null, null]`, "headers.b.0: null"},
 		differs: {`data: [/wD+, "a, b", ""]`, `data: [!!binary /wD+, a, b, ""]`, `data: [!!binary /wD+, "a, b", '""']`,
 			"headers.a.0: null", "headers: none"},
 	})
@@ -266,4 +266,30 @@ func TestAnEmptyFetchIsNoErrorButAMissingMessageIs(t *testing.T) {
 	checkWants(t, get, jsonAnswer(`{"error": {"code": 404, "err_code": 10037, "description": "no message"}}`), missing)
 	checkWants(t, direct, statusAnswer("404", "Message Not Found"), missing)
 	checkWants(t, direct, statusAnswer("408", "Bad Request"), map[string][]string{differs: {"found: false"}})
+}
+
+func TestADeletedKeyIsNotFound(t *testing.T) {
+	for _, header := range []string{"KV-Operation", "Nats-Marker-Reason"} {
+		marker := script.Answers{{Header: nats.Header{header: {"DEL"}, nats.JSSequence: {"2"}}}}
+		for step, result := range map[string]string{
+			"{get: {key: k, direct: true}, want: {error: false}}":               differs,
+			"{get: {key: k, direct: true}, want: {error: true}}":                holds,
+			"{get: {key: k, direct: true}, want: {error: 404}}":                 holds,
+			"{get: {key: k, direct: true}, want: {error: key not found}}":       holds,
+			"{get: {key: k, direct: true}, want: {found: false, seq: 2}}":       holds,
+			"{get: {stream: KV_b, seq: 2, direct: true}, want: {error: false}}": holds,
+		} {
+			s := lastStep(t, "bucket: {name: b}", step)
+			checkResult(t, step, s.Expect, marker.To(s), result)
+		}
+	}
+}
+
+func TestAHeaderHasAnItemForEachMessage(t *testing.T) {
+	checkWants(t, "received: s", []*nats.Msg{{Subject: "s"}, {Subject: "s", Header: nats.Header{"N": {"7"}}},
+		{Subject: "s"}}, map[string][]string{
+		holds: {"headers.N: [null, 7, null]", "headers.N: {not: 8}", "headers.M: null", "headers.M: [null, null, null]"},
+		differs: {"headers.N: {not: null}", "headers.N: {at_least: 1}", "headers.N: 7", "headers.N: null",
+			"headers.N: [7, null, null]"},
+	})
 }

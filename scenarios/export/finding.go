@@ -462,7 +462,7 @@ func expectationFields(s steps.Step) string {
 		fields += f.GoString() + ", "
 	}
 	return code + "\nwant: &Expectation{" + formatField("Fields: []Field{%s}", fields) +
-		formatField("Error: %q", s.Expect.Error) +
+		formatField("Error: %q", s.Expect.Error) + formatField("OfKey: %t", s.Expect.OfKey) +
 		formatField("Within: %d * time.Millisecond", s.Expect.Within.Milliseconds()) + "}"
 }
 

@@ -64,6 +64,9 @@ func (p Plan) claims(r *engine.Run) (cs []reports.Claim) {
 	cs = append(cs, p.dataClaims(r, loads)...)
 	if len(p.actions()) > 0 || p.injectsAppFaults() {
 		cs = append(cs, engine.FaultsInForce(r))
+	} else if p.NeedsFault {
+		cs = append(cs, engine.Claim("faults-in-force", "The file has a fault, without which it tests nothing: add "+
+			"an entry to 'faults', or a 'script'.", check.Faults{Min: 1}))
 	}
 	// Require no traffic from the workloads whose publishes were rightly rejected.
 	served := slices.DeleteFunc(loads, func(l load.Load) bool { return slices.Contains(rejectingStreams, l.To) })

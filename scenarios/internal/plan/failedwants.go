@@ -18,7 +18,7 @@ const figureSymptom = "symptom"
 
 // figureStep is the key of the step's number, counting from 1, in the measurement of every want. The measurement's name
 // does not identify the step, because several steps may want the same answer from the same subject.
-const figureStep = "script_step"
+const figureStep = check.FigureStep
 
 // A FailedWant is a step that did not get its wanted answer.
 type FailedWant struct {

@@ -43,12 +43,15 @@ type Plan struct {
 	Workloads []load.Spec       `json:"workloads"`
 	Steps     []engine.StepSpec `json:"steps"`
 	Random    *Random           `json:"random,omitempty"`
-	// Script, if set, replaces Objects, Workloads, Steps and Checks.
+	// Script, if set, replaces Objects, Workloads, Steps and all Checks but AllowLoss.
 	Script *script.Script `json:"script,omitempty"`
 	// FaultsFirst runs the steps right after the nodes first start, before the cluster has formed and before any client
 	// runs.
 	FaultsFirst bool   `json:"faults_first,omitempty"`
 	Checks      Checks `json:"checks,omitzero"`
+	// NeedsFault is true if the user's file has no fault, and would test nothing without one. The run is then
+	// inconclusive at best. An exploration is not affected, because it injects its own faults.
+	NeedsFault bool `json:"needs_fault,omitempty"`
 
 	// LeftOut has a sentence for each part of the user's input that the run does not apply. The report lists these
 	// parts as not checked.

@@ -54,7 +54,7 @@ func (p Plan) Scenario() engine.Scenario {
 	loads, _ := p.loads(p.ServerKind()) // Check has reported any error
 	s := engine.Scenario{
 		Name:    p.Name,
-		Family:  cmp.Or(p.Family, "experiment"),
+		Family:  cmp.Or(p.Family, reports.ExperimentFamily),
 		Doc:     cmp.Or(p.Doc, p.TopologySummary()+": "+p.StepsSummary()),
 		Seconds: p.estimatedSeconds(),
 		Only:    p.ServerKind(),
@@ -72,7 +72,7 @@ func (p Plan) Scenario() engine.Scenario {
 			// Power failures and disk faults need the harness's own file system.
 			PowerFS: slices.Contains(caps, cluster.CapPowerFail) || slices.Contains(caps, cluster.CapDiskFaults),
 		},
-		Observe: engine.Observe{ConvergeTimeout: p.recoveryTimeout()},
+		Observe: engine.Observe{ConvergeTimeout: p.recoveryTimeout(), RecordsAllFaults: true},
 
 		// ForRun picks the plan's random steps from the run's seed.
 		Steps:  func(run *engine.Plan) []engine.Step { return p.ForRun(run).buildSteps(run.Kind) },
@@ -86,7 +86,9 @@ func (p Plan) Scenario() engine.Scenario {
 	}
 	if p.Script != nil {
 		s.Cluster.Replicas = min(len(s.Topology.Members()), cluster.DefaultSize)
-		return ScriptScenario(s, p.Script, p.saveScriptStep())
+		sc := *p.Script
+		sc.AllowLoss = p.Checks.AllowLoss
+		return ScriptScenario(s, &sc, p.saveScriptStep())
 	}
 	return s
 }

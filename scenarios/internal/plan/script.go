@@ -46,6 +46,7 @@ const Unprobed = "Whether the faults took effect: faults in a recorded script ar
 // cluster has started and before the script, and may still fill in *sc.
 func ScriptScenario(s engine.Scenario, sc *script.Script, first ...engine.Step) engine.Scenario {
 	s.Observe.ConvergeTimeout, s.Teardown = 0, nil // the steps now end if the cluster does not converge
+	s.Observe.RecordsAllFaults, s.Observe.Scripted = true, true
 	s.Steps = func(*engine.Plan) []engine.Step {
 		run := engine.Do("play the script", func(ctx context.Context, r *engine.Run) error {
 			sr := &scriptRun{Script: sc.LabelledByLine(), r: r, activeFaults: map[string]faults.Fault{}}
@@ -93,7 +94,9 @@ func runsInExplorer(r *engine.Run) bool { return r.Scenario.Observe.OutsideFault
 // modelClaims returns the claim that the model allows every answer. It omits the claim if the script has wants and the
 // model has too few operations to check, as in a script without a stream. The wants alone then decide the run.
 func modelClaims(r *engine.Run, sc script.Script) []reports.Claim {
-	claim := load.ModelClaim(r)
+	// As in any other experiment, a user's streams must keep their messages whatever the faults. A recorded script has
+	// random storage and faults, so it fails only for a loss that a correct server would have avoided.
+	claim := load.ModelClaim(r, slices.ContainsFunc(sc.Steps, script.Step.IsHandwritten) && !sc.AllowLoss)
 	var result check.Result
 	if slices.ContainsFunc(sc.Steps, script.Step.HasWant) {
 		r.Rec.Last(func(h *history.History) { result, _ = claim.Spec.Run(h) }) // on error, keep the claim
@@ -109,8 +112,8 @@ func (p Plan) checkScript() error {
 	if len(p.Objects)+len(p.Workloads)+len(p.Steps) > 0 || p.Random != nil || p.App != nil {
 		return errors.New("a script cannot be combined with objects, workloads, steps, random faults or an application")
 	}
-	if !reflect.ValueOf(p.Checks).IsZero() {
-		return errors.New("a script cannot be combined with checks, which apply only to workloads: remove 'checks'")
+	if !reflect.DeepEqual(p.Checks, Checks{AllowLoss: p.Checks.AllowLoss}) {
+		return errors.New("of the checks, only lost_messages applies to a script: remove the others")
 	}
 	for i, s := range p.Script.Steps {
 		if !s.IsHandwritten() { // a recorded step uses the accounts of the variant that was explored

@@ -71,9 +71,10 @@ func (sr *scriptRun) runFault(ctx context.Context, stepNumber int, s script.Step
 }
 
 // runAction performs an operator action. The engine confirms its effect, so it needs no background probe. For a
-// handwritten step, it is an error if the action had nothing to change.
+// handwritten step, it is an error if the action had nothing to change. The exception is a step-down whose preferred
+// node leads already: a script uses it to place a leader, and cannot know where the first election has put it.
 func (sr *scriptRun) runAction(ctx context.Context, s script.Step) error {
-	if err := TryStep(ctx, sr.r, s.Fault); err != nil || !s.IsHandwritten() {
+	if err := TryStep(ctx, sr.r, s.Fault); err != nil || !s.IsHandwritten() || s.Fault.Verb == "step-down" {
 		return err
 	}
 	changedNothing := false

@@ -81,6 +81,9 @@ func (sr *scriptRun) readUntilWanted(ctx context.Context, n int, beganAt int64, 
 func (sr *scriptRun) readUntilSettled(ctx context.Context, n int, beganAt int64, s script.Step) {
 	elapsed := func() time.Duration { return time.Duration(sr.r.Rec.Now() - beganAt) }
 	baseTimeout := cmp.Or(time.Duration(s.Timeout), script.AnswerWithin)
+	if s.Do == script.Received {
+		sr.clients.AwaitDeliveries(ctx, n, s)
+	}
 	for {
 		var answers script.Answers
 		sentAfter := elapsed()

@@ -3,6 +3,7 @@
 //
 //	row-twice    the worker inserts a row for each delivery
 //	ack-first    the worker acknowledges before it inserts
+//	ack-anyway   the worker acknowledges although its insert has failed
 //	hide-errors  the API accepts an order whose publish has failed
 //
 // With SHOP_PASSWORD an order requires the token that POST /login returns.
@@ -142,7 +143,8 @@ func (s shop) store(ctx context.Context, m jetstream.Msg) error {
 			return err
 		}
 	}
-	if _, err := s.db.ExecContext(ctx, insert, string(m.Data())); err != nil || bug == "ack-first" {
+	_, err := s.db.ExecContext(ctx, insert, string(m.Data()))
+	if err != nil && bug != "ack-anyway" || bug == "ack-first" {
 		return err
 	}
 	return m.Ack()

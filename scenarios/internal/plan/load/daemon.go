@@ -49,7 +49,7 @@ func health() Definition {
 		Doc: "polls the health endpoints; all nodes end up ready, and in exploration only a faulty node is unready",
 	}, noOptions{}, func(_ noOptions, b *specBuilder) (Load, error) {
 		const mark, pollFor = "all nodes are healthy", 2 * time.Second
-		w := &sampler.Health{Hz: pollHz}
+		w := &sampler.Health{Hz: sampler.Uniform(pollHz)}
 		l := Load{Clients: clients(w)}
 		if !b.Context.Exploring { // exploration has its own health checks
 			poll := engine.Do("poll the nodes", func(ctx context.Context, r *engine.Run) error {
@@ -92,7 +92,8 @@ func settings() Definition {
 	}, noOptions{}, func(noOptions, *specBuilder) (Load, error) {
 		mix := workload.Mix{Put: 60, Create: 5, Update: 25, Get: 10} // mostly writes: only they reveal an outage
 		return Load{WriteTarget: traffic.Settings, ComparedStreams: []string{traffic.SettingsReplicas},
-			Clients: clients(&workload.Control{Clients: 3, Keys: 2, Rate: 15, Mix: mix}, &sampler.Health{Hz: pollHz}),
+			Clients: clients(&workload.Control{Clients: 3, Keys: 2, Rate: 15, Mix: mix},
+				&sampler.Health{Hz: sampler.Uniform(pollHz)}),
 			claims: fixedClaims(append(registerClaims("control", traffic.Settings, "setting"), traffic.Audited(),
 				traffic.NoFalseReady())...)}, nil
 	})

@@ -42,15 +42,15 @@ func jetStream() Definition {
 		g := &generate.Generator{Features: o.Features, Clients: o.Clients, Streams: o.Streams, Rate: o.Rate,
 			IgnoreSeed: b.Context.Exploring}
 		return Load{Clients: clients(g), claims: func(r *engine.Run) []reports.Claim {
-			return []reports.Claim{ModelClaim(r)}
+			return []reports.Claim{ModelClaim(r, false /* noLoss */)}
 		}}, nil
 	})
 }
 
 // ModelClaim returns the claim that a model of NATS allows everything that package generate
-// recorded.
-func ModelClaim(r *engine.Run) reports.Claim {
-	model := check.JetStream{Version: r.Settings.Build.Version}
+// recorded. For noLoss, see [check.JetStream.NoLoss].
+func ModelClaim(r *engine.Run, noLoss bool) reports.Claim {
+	model := check.JetStream{Version: r.Settings.Build.Version, NoLoss: noLoss}
 	if r.Cluster != nil {
 		// The model must know whether a crash may lose acked writes, and whether a quota may refuse a request.
 		model.Unsynced, model.SyncSeconds = periodicSync(launch.SyncPolicy(r.Cluster.Spec()))

@@ -94,6 +94,14 @@ func TestPlansFitAnyTopology(t *testing.T) {
 	}
 }
 
+func TestALoneNodeGetsNoCompanionFault(t *testing.T) {
+	s := roomy(cluster.Single(1, 0))
+	s.Verbs = []string{"kill", "latency"}
+	for seed := range uint64(20) {
+		valid(t, s, s.Sequence(seed, time.Minute).Steps())
+	}
+}
+
 func TestOneNodeAtATimeKeepsTheQuorum(t *testing.T) {
 	s := roomy(cluster.Single(5, 0))
 	s.QuorumLoss, s.Verbs = false, []string{"kill", "partition", "pause"}

@@ -117,8 +117,11 @@ func (s Space) episode(rng *rand.Rand, d faults.Definition) Episode {
 		hold = minHold + upTo(variationRNG, repeatPause)
 		e.gap = upTo(variationRNG, repeatPause)
 	case hasCompanion && slices.Contains(accompanied, d.Name) && len(usableCompanions) > 0:
-		e.companion = engine.StepSpec{Verb: pick(variationRNG, usableCompanions),
+		companion := engine.StepSpec{Verb: pick(variationRNG, usableCompanions),
 			Target: randomNodes(variationRNG.Uint64(), s.Topology.Members(), 1)}
+		if fault, _ := faults.Lookup(companion.Verb); s.validate(fault, companion) == nil { // a lone node has no links
+			e.companion = companion
+		}
 	}
 	e.gap = e.gap.Round(precision)
 	if !d.Has(faults.Instant) {

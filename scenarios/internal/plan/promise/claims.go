@@ -202,6 +202,7 @@ func (c *claimBuilder) addConsumerClaims(s *stream) {
 		switch {
 		case c.AllowLoss:
 			c.noteNotChecked("The deliveries of the consumer %s/%s: %s.", s.Target, name, lossAllowed)
+		case c.all.copyThrough(s, name) != nil: // the claim about the mirror or sourcing stream covers it
 		// addApplicationClaims covers the consumers that the application reads.
 		case !slices.Contains(readByTestClients, name) && slices.Contains(c.appStream(s).Readers, name):
 		case !slices.Contains(readByTestClients, name): // the application does not read it either

@@ -73,6 +73,20 @@ func TestTheApplicationKeepsItsConsumers(t *testing.T) {
 	}
 }
 
+func TestTestClientsLeaveTheConsumerOfACopyAlone(t *testing.T) {
+	const origin = `{"name":"A","consumer":{"name":"van","deliver_subject":"road"}}`
+	for _, link := range []string{`"mirror":` + origin, `"sources":[` + origin + `]`} {
+		p := Promises{Objects: []workload.Object{streamIn(t, "", "", `{"name":"A"}`), streamIn(t, "", "", `{"name":"B"}`),
+			streamIn(t, "", "", `{"name":"C",`+link+`}`),
+			consumerOf(t, "A", "van"), consumerOf(t, "A", "other"), consumerOf(t, "B", "van")}}
+		all := p.streams()
+		a, b := all[0].Use.Read, all[1].Use.Read
+		if !slices.Equal(a, []string{"other"}) || !slices.Equal(b, []string{"van"}) {
+			t.Errorf("with %s, test clients read %q of A and %q of B", link, a, b)
+		}
+	}
+}
+
 func TestCheck(t *testing.T) {
 	objects := []workload.Object{streamIn(t, "", "", `{"name":"A"}`),
 		streamIn(t, "", "", `{"name":"M","mirror":{"name":"A"}}`), streamIn(t, "", "", `{"name":"L","mirror":{"name":"X"}}`)}

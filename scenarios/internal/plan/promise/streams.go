@@ -151,6 +151,10 @@ func (p Promises) streams() (all streams) {
 			s.Use.Read = slices.Clone(s.consumers)
 		}
 	}
+	for _, s := range all {
+		// A test client on the consumer of a mirror or source would ack messages that the copy has not stored yet.
+		s.Use.Read = slices.DeleteFunc(s.Use.Read, func(consumer string) bool { return all.copyThrough(s, consumer) != nil })
+	}
 	all.assignTargets()
 	all.resolveOrigins()
 	return all
@@ -177,6 +181,16 @@ var publishOnlyWorkloads = []string{load.Append, load.WorkQueue, load.Refusals, 
 func (all streams) isOrigin(name string) bool {
 	return slices.ContainsFunc(all, func(s *stream) bool {
 		return slices.ContainsFunc(s.origins, func(o workload.Origin) bool { return o.Name == name })
+	})
+}
+
+// copyThrough returns the mirror or sourcing stream that reads origin through the named consumer, or nil.
+func (all streams) copyThrough(origin *stream, consumer string) *stream {
+	return all.first(func(s *stream) bool {
+		return slices.ContainsFunc(s.origins, func(o workload.Origin) bool {
+			known := all.originOf(s, o)
+			return o.Name == origin.Use.Name && o.Consumer == consumer && (known == nil || known == origin)
+		})
 	})
 }
 

@@ -30,6 +30,8 @@ type Expectation struct {
 	Error string `json:"error,omitempty"`
 	// Within is the deadline for the wanted answer. A read is retried until then.
 	Within time.Duration `json:"within,omitempty"`
+	// OfKey says that the step gets the value of a key, for which a delete marker means that the key is not found.
+	OfKey bool `json:"of_key,omitempty"`
 }
 
 // A Field is a test of the part of a [Reply] at Path, such as "state.messages".
@@ -63,6 +65,9 @@ const LeaderWithin = 20 * time.Second
 // Compare describes how r differs from the expectation, or returns "" if the expectation holds. It returns an error if
 // r shows neither, for example because a field name is misspelt.
 func (e Expectation) Compare(r Reply) (difference string, err error) {
+	if e.OfKey {
+		r = r.ofKey()
+	}
 	if e.Error != "" {
 		difference, err = e.compareError(r)
 	} else {
@@ -92,8 +97,7 @@ func (e Expectation) compareError(r Reply) (difference string, _ error) {
 	}
 	if sentOnce := r.After == 0; sentOnce && e.MayBeElection(r) {
 		// The request may even have taken effect. A correct server can cause that during a fault.
-		return "", fmt.Errorf("%s, which does not show that the server refuses the request; if that outcome is the "+
-			"wanted one, write {error: %s}", e.otherOutcome(r), ClusterUnavailable)
+		return "", fmt.Errorf("%s, which does not show that the server refuses the request", e.otherOutcome(r))
 	}
 	return e.otherOutcome(r), nil
 }

@@ -175,8 +175,8 @@ func ReplyTo(subject string, answers []*nats.Msg) Reply {
 func Messages(all []*nats.Msg) (r Reply) {
 	fields := map[string]replyNode{}
 	var headers []nats.Header
-	add := func(name string, v Value) { fields[name] = fields[name].with(v) }
-	count := uint64(0)
+	count := 0
+	add := func(name string, v Value) { fields[name] = fields[name].paddedTo(count).with(v) }
 	found := false
 	for _, m := range all {
 		if code := serverStatusCode(m); code != 0 {
@@ -208,20 +208,34 @@ func Messages(all []*nats.Msg) (r Reply) {
 	if count > 0 {
 		r = Reply{}
 	}
-	fields["messages"] = replyNode{value: wholeNumber(count)}
+	for name, list := range fields {
+		fields[name] = list.paddedTo(count)
+	}
+	fields["messages"] = replyNode{value: wholeNumber(uint64(count))}
 	fields["found"] = replyNode{value: Value{Type: TypeBool, Text: strconv.FormatBool(found)}}
 	r.body.fields = fields
 	r.setHeaders(headers)
 	return r
 }
 
+// ofKey returns the reply as nats.go's KeyValue.Get presents it: a delete marker is the same error as a missing key.
+func (r Reply) ofKey() Reply {
+	if r.Error == "" && r.body.fields["found"].value.Text == "false" {
+		r.Code, r.status, r.Error = noMessage, notFound, "no message found, only a delete marker: key not found"
+	}
+	return r
+}
+
 // setHeaders sets the field "headers" of a reply with messages, given the header of each message.
 func (r Reply) setHeaders(headers []nats.Header) {
 	lists := map[string]replyNode{}
-	for _, header := range headers {
+	for i, header := range headers {
 		for name := range header {
-			lists[name] = lists[name].with(TextValue(header.Get(name)))
+			lists[name] = lists[name].paddedTo(i).with(TextValue(header.Get(name)))
 		}
+	}
+	for name, list := range lists {
+		lists[name] = list.paddedTo(len(headers))
 	}
 	if len(lists) == 0 {
 		delete(r.body.fields, "headers")
@@ -234,6 +248,12 @@ func (r Reply) setHeaders(headers []nats.Header) {
 // with returns the list n with v appended.
 func (n replyNode) with(v Value) replyNode {
 	return replyNode{items: append(n.items, replyNode{value: v})}
+}
+
+// paddedTo returns the list n with absent values appended until it has the given length. Each list has an item for
+// every message, because a test of "each item" must also see the messages that lack the property.
+func (n replyNode) paddedTo(length int) replyNode {
+	return replyNode{items: append(n.items, make([]replyNode, length-len(n.items))...)}
 }
 
 func wholeNumber(n uint64) Value { return Value{Type: TypeNumber, Text: strconv.FormatUint(n, 10)} }

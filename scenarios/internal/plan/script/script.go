@@ -37,6 +37,9 @@ type Script struct {
 	// NoLateRemoval disables the extra time to converge that a script normally gets if [Script.RemovesOnAck] is true. That
 	// time lets a replica that has missed an ack catch up, so set NoLateRemoval only if no replica can miss an ack.
 	NoLateRemoval bool `json:"prompt,omitempty"`
+	// AllowLoss accepts that a handwritten script loses what its faults have destroyed on a quorum of replicas. A plan
+	// stores the setting among its checks.
+	AllowLoss bool `json:"-"`
 }
 
 // A Kind is what a step does.

@@ -22,6 +22,29 @@ const AnswerWithin = 2 * time.Second
 
 var relativeTime = regexp.MustCompile(`\{now([+-][^{}]+)\}`)
 
+// Times holds the times that the [FixedTime] placeholders of a running script stand for.
+type Times map[string]string
+
+var fixedTime = regexp.MustCompile(`\{now([+-][^{}#]+)#\d+\}`)
+
+// FixedTime returns a placeholder such as "{now-5s#1}". Unlike "{now-5s}", it stands for the same time in each step
+// that has it. An update repeats a consumer's start time, which must not change.
+func FixedTime(number int, offset time.Duration) string {
+	return strings.Replace(fmt.Sprintf("{now+%v#%d}", offset, number), "+-", "-", 1)
+}
+
+// Resolve replaces the [FixedTime] placeholders in a payload. A placeholder's first use decides its time.
+func (t Times) Resolve(data string) string {
+	return fixedTime.ReplaceAllStringFunc(data, func(match string) string {
+		offset, err := time.ParseDuration(fixedTime.FindStringSubmatch(match)[1])
+		if err != nil {
+			return match
+		}
+		t[match] = cmp.Or(t[match], time.Now().Add(offset).UTC().Format(time.RFC3339Nano))
+		return t[match]
+	})
+}
+
 // Message builds the message for a step. In the payload and the header values, it replaces a placeholder such as
 // "{now+2s}" with that time in RFC 3339. It prefixes the payload with padding dots.
 func Message(subject string, header nats.Header, data string, padding int) *nats.Msg {
