@@ -64,7 +64,7 @@ These are the values of --workloads, --faults, --topologies, --settings and --fe
 			titled("Features:", explore.Features()) + `
 Exit codes:
   0  no findings, or only known bugs
-  1  findings
+  1  findings; with -f or on membershipd, data loss is a finding even if a known bug causes it
   2  bad input
   3  inconclusive: no run finished, most runs were inconclusive, a failure was too rare to compare
      with --against, or the search was interrupted before its limit`,
@@ -100,8 +100,8 @@ Exit codes:
 	fl.StringVar(&f.target.Build, "sut", string(engine.DefaultKind),
 		"`build` under test: membershipd, nats-server@VERSION, or a folder with the source of either")
 	fl.StringVar(&f.against, "against", "",
-		"baseline `build`: report only failures that are significantly rarer on it, and data loss on membershipd; with "+
-			"-f, the baseline runs in place of the file's server")
+		"baseline `build`: report only failures that are significantly rarer on it, and harm to data on membershipd; "+
+			"with -f, the baseline runs in place of the file's server")
 	fl.StringVar(&f.target.Sync, "sync", "", "when the nodes sync writes to disk: always, or once per `duration`")
 	fl.Var(&f.target.FileSystem, "file-system", fileSystemUsage)
 	fl.StringVarP(&f.target.Experiment, "file", "f", "",

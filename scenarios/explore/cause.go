@@ -35,6 +35,8 @@ type symptom struct {
 
 	accepted bool // see [bugs.Accepted]
 	loss     bool // see [Finding.Loss]
+	// lossInExperiment is set for harm to data in a user's experiment. A baseline may excuse it, but no known bug.
+	lossInExperiment bool
 }
 
 // toldByWitness are the codes whose reason does not say which object is wrong, or how.
@@ -56,6 +58,8 @@ func symptoms(res check.Result, logs nodeLogs) []symptom {
 	switch {
 	case res.Code == check.CodeAssertion: // they have nothing to do with each other
 		return perWitness(res, "An assertion in the server's code failed: ", withoutRunDetails)
+	case res.Code == check.CodeNoAnswer && about.Quote != "", res.Code == check.CodeReplicaReset:
+		return perWitness(res, "", withoutRunDetails) // a request that the baseline drops must not hide another
 	case res.Code == check.CodeNotConverged && about.Event != nil:
 		s = s.stalled(about, logs)
 	case about.Event != nil && about.Event.Name == leak.TeardownStepName:
@@ -85,7 +89,11 @@ func identityOf(about check.About, general func(string) string) Identity {
 
 // violations returns the symptoms of one broken rule of the model.
 func violations(res check.Result) []symptom {
-	return perWitness(res, "", anonymous)
+	all := perWitness(res, "", anonymous)
+	for i := range all { // the violations of one rule can differ in their harm
+		all[i].harm = check.Spec{}.Harm(check.Result{Code: res.Code, Witnesses: res.Witnesses[i : i+1]})
+	}
+	return all
 }
 
 func perWitness(res check.Result, prefix string, general func(string) string) (all []symptom) {

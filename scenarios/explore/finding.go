@@ -47,15 +47,17 @@ type Finding struct {
 	// Errors are the last warnings and errors of each node before the failure: "n1: ...".
 	Errors []string `json:"errors,omitempty"`
 	Known  string   `json:"known,omitempty"` // see [Result.Known]
-	Fix    string   `json:"fix,omitempty"`   // that usually mends an application
+	// Resembles is the known bug whose signature a loss in a user's experiment has. Unlike Known, it excuses nothing.
+	Resembles string `json:"resembles,omitempty"`
+	Fix       string `json:"fix,omitempty"` // that usually mends an application
 	// App is a digest of the applications, with their arguments and variables; "" for none.
 	App string `json:"app,omitempty"`
 	// Baseline is what the build of [Setup.Against] does: "passes", "fails too", "undecided" or
 	// "undecided, but accepted".
 	Baseline string `json:"baseline,omitempty"`
 	Against  string `json:"against,omitempty"` // names that build
-	// Loss is set if membershipd lost acknowledged data, and the reviewed list has no entry for that. Neither the
-	// baseline nor a known bug excuses it.
+	// Loss is set if membershipd lost or altered acknowledged data or undid a removal, and the reviewed list has no
+	// entry for that. Neither the baseline nor a known bug excuses it.
 	Loss bool `json:"loss,omitempty"`
 	// Repeats is how often a shrunk or compared finding fails with other random events: "7 of 10".
 	Repeats string `json:"repeats,omitempty"`
@@ -101,6 +103,9 @@ func (s Setup) Finding(r Result, f Failure) Finding {
 		Run: r.Run, Baseline: r.compared[f].verdict, Repeats: r.compared[f].String(), Loss: seen.loss}
 	found.Identity = new(seen.identity)
 	found.FailoverAfter = s.failoverAfter()
+	if seen.lossInExperiment {
+		found.Resembles = seen.known
+	}
 	if r.Run.script != nil && r.history != nil {
 		found.script = new(r.Run.script.WithAnswers(r.history, seen.ops))
 	}
@@ -123,7 +128,10 @@ func (f Finding) Explanation() (lines []string) {
 		lines = append(lines, "repeats: "+f.Repeats)
 	}
 	if f.Loss && f.Baseline != "" && f.Baseline != baselinePasses {
-		lines = append(lines, "loss:    baseline "+f.Baseline+", but only the list of accepted failures allows a loss")
+		lines = append(lines, "loss:    baseline "+f.Baseline+", but only an accepted failure may harm data")
+	}
+	if f.Resembles != "" {
+		lines = append(lines, "like:    the known bug "+DescribeBug(f.Resembles))
 	}
 	if after := f.failoverFlag(); after != 0 {
 		lines = append(lines, "flags:   --failover-after "+after.String())

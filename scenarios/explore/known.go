@@ -15,21 +15,23 @@ import (
 	"github.com/unibus/unibus/scenarios/internal/explore/bugs"
 	"github.com/unibus/unibus/scenarios/internal/explore/variant"
 	"github.com/unibus/unibus/sut/cluster"
+	"github.com/unibus/unibus/sut/cluster/program"
 )
 
 // This file recognises known nats-server bugs (package bugs) in the failures of a run, so that a search for bugs
-// reports only what is new. Two kinds of failure are never written off as known: a regression against the baseline,
-// which is an earlier build, and data loss on membershipd, unless it is listed as accepted.
+// reports only what is new. Three kinds of failure are never written off as known: a regression against the baseline,
+// which is an earlier build; data loss on membershipd, unless it is listed as accepted; and data loss in a user's
+// experiment, because a search with -f asks whether that configuration is safe, and not whether a bug is new.
 //
 // A Failure names a failed check, and its symptom holds the details from one run. A signature is the pattern by which
 // package bugs recognises a bug from a failure's name, facts, steps and logs.
 
 // Known returns the name of the known bug that explains failure f, or "". A known bug that has damaged a stream
 // also explains that stream's stalls and wrong counts in the same run, but not a loss. Known returns "" for a
-// failure that the baseline was shown to lack, and for a [Finding.Loss].
+// failure that the baseline was shown to lack, for a [Finding.Loss], and for a loss in a user's experiment.
 func (r Result) Known(f Failure) string {
 	s := r.symptoms[f]
-	if r.compared[f].showsRegression() || s.loss {
+	if r.compared[f].showsRegression() || s.loss || s.lossInExperiment {
 		return ""
 	}
 	if s.known != "" || s.stream == "" { // without a stream, no other failure can explain this one
@@ -57,22 +59,25 @@ func DescribeBug(name string) string {
 //
 //   - known: the known bug whose signature f matches, unless f is a loss;
 //   - accepted: f is on the list of membershipd's investigated and accepted failures;
-//   - loss: membershipd lost or altered data, and f is not on that list.
+//   - loss: membershipd lost or altered data or undid a removal, and f is not on that list;
+//   - lossInExperiment: the cluster of a user's experiment did so, or failed with a known bug that loses data.
 func (r Result) matchKnownBug(f Failure, s symptom) symptom {
 	logsByNode := r.logs.text
 	marks := Finding{Target: Target{Nodes: len(logsByNode)}, Failure: f, Identity: &s.identity, Errors: s.errors,
 		Run: r.Run}.Marks()
 	marks.Stream, marks.Count = s.stream, s.count
 	marks.Logs = slices.Collect(maps.Values(logsByNode))
+	// If the symptom does not state its harm, the failure's code implies it.
+	harm := cmp.Or(s.harm, check.Spec{}.Harm(check.Result{Code: f.Code}))
 	if r.build == string(engine.DefaultKind) { // membershipd
 		s.accepted = bugs.Accepted(marks, r.streamOptions[s.stream])
-		// If the symptom does not state its harm, the failure's code implies it.
-		harm := cmp.Or(s.harm, check.Spec{}.Harm(check.Result{Code: f.Code}))
 		s.loss = harm.ToData() && !s.accepted
 	}
 	if !s.loss {
 		s.known = bugs.Recognise(r.build, marks)
 	}
+	// A loss need not fail a claim about data. For example, a stream that cannot be recovered shows only as a stall.
+	s.lossInExperiment = r.ofExperiment && !s.accepted && (harm.ToData() || program.KnownBug(s.known).Loses)
 	return s
 }
 

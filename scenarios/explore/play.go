@@ -54,7 +54,8 @@ func newPlayer(ctx context.Context, s Setup, start Start, out Output) (*player, 
 	p.job.Seed, p.job.Sync, p.job.Topology = start.Seed, s.Sync, s.layout(start)
 	p.job.FileSystem, p.job.Build.FailoverAfter = s.FileSystem, s.failoverFlag()
 	p.job.Explore = &simulated.Exploration{Workloads: start.Workloads, FaultsFor: time.Duration(start.FaultsFor),
-		Stage: start.Stage, Nodes: s.Nodes, Checkup: s.checker != nil, Variant: start.Variant}
+		Stage: start.Stage, Nodes: s.Nodes, Checkup: s.checker != nil, Variant: start.Variant,
+		Unpaused: start.LockPauses == "" || start.LockPauses == simulation.Yield}
 	w, harness, err := s.runner.World(p.job)
 	if err != nil {
 		return nil, err
@@ -195,7 +196,7 @@ func (p *player) play(ctx context.Context, w *simulation.World, in *injector, ru
 			obs.pause(w, in, now(), func() branchPoint { return branchPointAt(w, in, run, now()) })
 		}
 	}
-	res := Result{Run: run, Hash: w.Hash(), Virtual: time.Duration(now()),
+	res := Result{Run: run, Hash: w.Hash(), Virtual: time.Duration(now()), ofExperiment: p.Experiment != "",
 		faultsBeganAt: simulation.Epoch.Add(p.begin)}
 	if err := output.Check(harness, maxRun); err != nil {
 		return res, err
@@ -223,7 +224,7 @@ func (p *player) play(ctx context.Context, w *simulation.World, in *injector, ru
 // cutShort is the result of a run that ends with a busy loop. Of its claims only that about exits
 // can be judged.
 func (p *player) cutShort(ctx context.Context, w *simulation.World, in *injector, run Run, f Failure) (Result, error) {
-	res := Result{Run: run, Hash: w.Hash(), Virtual: w.Now() - p.begin}
+	res := Result{Run: run, Hash: w.Hash(), Virtual: w.Now() - p.begin, ofExperiment: p.Experiment != ""}
 	h, err := exitsSoFar(ctx, w, in.journal)
 	if err != nil {
 		return res, err

@@ -36,6 +36,7 @@ type Result struct {
 
 	checkups      Checkups // of this run
 	build         string   // as "nats-server@v2.15.3", also for a source folder
+	ofExperiment  bool     // the cluster and the clients are those of a user's experiment file
 	logs          nodeLogs
 	streamOptions map[string]string // see [check.Modelled]
 	states        []string
@@ -116,7 +117,11 @@ func (r *Result) fail(claim, code string, all ...symptom) {
 				return false
 			}
 			follows := s.stream != "" && o.Claim == claim && r.symptoms[o].stream == s.stream && r.Known(o) == ""
-			return o == f || follows || o.Name() == f.Name() && r.symptoms[o].identity == s.identity && r.Known(o) == s.known
+			sameBug := r.Known(o) == s.known
+			if s.lossInExperiment {
+				sameBug = r.Known(o) == ""
+			}
+			return o == f || follows || o.Name() == f.Name() && r.symptoms[o].identity == s.identity && sameBug
 		}) {
 			r.Failed, r.symptoms[f] = append(r.Failed, f), s
 		}

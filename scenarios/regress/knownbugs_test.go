@@ -170,7 +170,10 @@ func findingFiles(t *testing.T, dir string) []string {
 }
 
 // losesData reports whether the code of a failure means lost or altered data.
-func losesData(code string) bool { return check.Spec{}.Harm(check.Result{Code: code}).ToData() }
+func losesData(code string) bool {
+	harm := check.Spec{}.Harm(check.Result{Code: code})
+	return harm == check.HarmLost || harm == check.HarmAltered
+}
 
 func knownBugs(t *testing.T) []knownbugs.Bug {
 	source, err := knownbugs.Source.ReadFile("bugs.yaml")

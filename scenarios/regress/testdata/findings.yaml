@@ -229,6 +229,7 @@ notes:
   expected-id: {text: "`Nats-Expected-Last-Sequence` is safe."}
   kill-unsynced: {cause: traced}
   lame-duck: {documented: true}
+  gateway-reply: {cause: traced}
   last-deleted: {cause: traced}
   memory-leaderless: {cause: inferred}
   mirror-reads: {text: "On membershipd, a mirror answers only [if you ask for it](clients.md#reads)."}

@@ -3,7 +3,8 @@
 //
 // Each [Bug] has signatures: sets of regular expressions over a [Failure]. A signature that is too broad hides
 // new bugs, so it must require more than the symptom, such as a log line or the fault that triggers the bug. A
-// matching signature does not excuse data loss on membershipd, apart from the exceptions in [Accepted].
+// matching signature does not excuse data loss on membershipd or in a user's experiment, apart from the exceptions in
+// [Accepted].
 package bugs
 
 import (

@@ -88,3 +88,24 @@ func TestALossIsKnownOnlyByItsTrigger(t *testing.T) {
 		t.Error("a bug that damages a stream explains any loss")
 	}
 }
+
+func TestSilencesAndResetsNeedTheirCircumstances(t *testing.T) {
+	silence := bugs.Failure{Name: "requests-answered-no-answer",
+		Text:     "actor-0 got no answer to its request on $JS.API.CONSUMER.MSG.NEXT.S3.C26 for 500 ms",
+		Features: []string{"topology gateways", "small-route-pool"}}
+	otherPool := silence
+	otherPool.Features = silence.Features[:1]
+	reset := bugs.Failure{Name: "no-replica-reset-replica-reset", Stream: "C5",
+		Text: "n2 logged: [WRN] Resetting stream cluster state for 'BUS > C5'. The stream is C5 [R3, file, max_age, mirror].",
+		Logs: []string{"[WRN] Error applying stream entries to 'BUS > C5': last sequence mismatch"}}
+	otherReset := reset
+	otherReset.Logs = []string{"[WRN] Error applying stream entries to 'BUS > C5': corrupt state file"}
+	for _, c := range []struct {
+		failure bugs.Failure
+		want    string
+	}{{silence, "gateway-reply"}, {otherPool, ""}, {reset, "mirror-start"}, {otherReset, ""}} {
+		if got := bugs.Recognise("nats-server@v2.15.4", c.failure); got != c.want {
+			t.Errorf("%+v is recognised as %q, want %q", c.failure, got, c.want)
+		}
+	}
+}

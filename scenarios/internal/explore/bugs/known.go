@@ -133,6 +133,13 @@ func fixedWorkloadBugs() []Bug {
 			{Name: `.*-acked-missing`, Steps: []string{`fsync-error`, `power-failure`}},
 		},
 	}, {
+		// The server stores a route under its peer's hash and pool index, but with one route looks up the bare hash.
+		ID: "gateway-reply",
+		Signatures: []Signature{
+			{Name: `requests-answered-no-answer`, Text: []string{`\$JS\.ACK\.|CONSUMER\.MSG\.NEXT\.`},
+				Features: []string{`^topology gateways$`, `^small-route-pool$`}},
+		},
+	}, {
 		ID: "ack-zero",
 		Signatures: []Signature{
 			{Name: `answers-match-wrong-answer`, Text: []string{`ack of "\w+" at 0\b`}},

@@ -163,6 +163,8 @@ func streamBugs() []Bug {
 				Logs: []string{`failed to apply delete range .*> STREAM': expected sequence does not match store`}},
 			{Name: divergenceFailures, Text: []string{mirror}, Facts: []string{`lacks-last-empty`}},
 			{Name: `assertions-hold-assertion-failed`, Text: []string{`last sequence mismatch.*` + mirror}},
+			{Name: `no-replica-reset-replica-reset`, Text: []string{mirror},
+				Logs: []string{`entries to '.*> STREAM': last sequence mismatch`}},
 		},
 	}, {
 		ID: "mirror-unlimited", Membershipd: true,

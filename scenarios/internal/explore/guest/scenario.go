@@ -22,6 +22,7 @@ import (
 
 	"github.com/unibus/unibus/faults"
 	"github.com/unibus/unibus/reports"
+	"github.com/unibus/unibus/reports/check"
 	"github.com/unibus/unibus/reports/history"
 	"github.com/unibus/unibus/scenarios/engine"
 	"github.com/unibus/unibus/scenarios/internal/explore/leak"
@@ -88,7 +89,7 @@ func Scenario(x simulated.Exploration) engine.Scenario {
 			Accounts:       []string{workload.SystemAccount},
 			ServerSettings: variant.SettingsOf(x.Variant),
 		},
-		Observe:  engine.Observe{Unsampled: true, DiskFaults: true},
+		Observe:  engine.Observe{Unsampled: true, DiskFaults: true, RecordsAllFaults: true, Slowed: slowedPhase(x)},
 		Needs:    []cluster.Capability{cluster.CapLifecycle},
 		Finally:  writeLogins(x, true /* withSystem */),
 		Teardown: []engine.Step{leaks.Teardown()},
@@ -140,6 +141,7 @@ func ScenarioOfPlan(p plan.Plan, x simulated.Exploration) engine.Scenario {
 	s.Name = ScenarioName
 	s.Observe.Unsampled = true
 	s.Observe.DiskFaults = true
+	s.Observe.Slowed = slowedPhase(x)
 	s.Observe.ConvergeTimeout = 0 // end the run if the cluster does not converge in the default time
 	s.Finally = writeLogins(x, HasSystemLogin(p))
 	if HasSystemLogin(p) {
@@ -157,6 +159,15 @@ func ScenarioOfPlan(p plan.Plan, x simulated.Exploration) engine.Scenario {
 			[]reports.Claim{engine.ConvergedWithSize(r)}, planPart.recoveryClaims(r))
 	}
 	return s
+}
+
+// slowedPhase returns the time in which the explorer may pause the nodes' goroutines at locks. Such a pause can outlast
+// a client's timeout, and the history does not show it.
+func slowedPhase(x simulated.Exploration) check.SlowedPhase {
+	if x.Unpaused {
+		return check.SlowedPhase{}
+	}
+	return check.SlowedPhase{Mark: faultsMark, Seconds: x.FaultsFor.Seconds()}
 }
 
 // WithoutSteps returns p without its faults and without the limits that the explorer's faults would break.

@@ -48,5 +48,5 @@ func scripted(s engine.Scenario) engine.Scenario {
 	})
 	// The explorer acts during the step labelled FaultsPhase, so pause there briefly to let it write ScriptFile. read
 	// fills in given before the script runs.
-	return plan.ScriptScenario(s, &given, engine.Hold(FaultsPhase, stepPoll), read)
+	return plan.ScriptScenario(s, &given, engine.Mark(faultsMark), engine.Hold(FaultsPhase, stepPoll), read)
 }

@@ -49,6 +49,8 @@ type Executor struct {
 	// Experiment holds the plan, files and applications of a user's scenario. The harness inside the simulation needs
 	// them because it knows only the built-in scenarios.
 	Experiment simulated.Job
+	// File is the user's file, if that file runs by itself. The journal records it.
+	File outdir.UserFile
 	// Command returns the command that reruns a scenario on a real cluster. If it is nil, proofs name a make command.
 	Command func(scenario string) string
 	// OldRelease is set for runs against old nats-server releases. They use no TLS, skip the machine's queue, and probe
@@ -158,7 +160,7 @@ func (x Executor) record(s engine.Scenario, run func() (reports.Proof, error)) (
 			FileSystem: string(cfg.FileSystem)},
 		Harness: cfg.Harness,
 		Env:     cfg.Env,
-	}, run)
+	}, x.File, run)
 }
 
 // RerunIfStalled reruns a scenario with the machine to itself, if the first attempt was inconclusive only because the

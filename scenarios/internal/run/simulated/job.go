@@ -94,6 +94,8 @@ type Exploration struct {
 	FaultsFor time.Duration `json:"faults_for"`
 	Nodes     int           `json:"nodes"`             // 0 means 3
 	Checkup   bool          `json:"checkup,omitempty"` // see explore.Target
+	// Unpaused promises that no pause at a lock takes virtual time.
+	Unpaused bool `json:"unpaused,omitempty"`
 	Variant
 }
 
