@@ -92,7 +92,7 @@ aim: false
 faults: [{fault: deliver-twice, target: worker}]
 END`)
 	// With exec, a timeout ends chaos itself and not only the shell.
-	r := executeWithin(t, runBound, dir, "sh", env, "-ec", "exec env "+guide.runFailing)
+	r := executeWithin(t, runBound, dir, "sh", env, "-ec", "exec env "+strings.TrimSpace(guide.runFailing)+" --claims")
 	for _, want := range []string{"effect-repeated", "is there 2 times", "fault: deliver-twice", "PASS app-effects-2",
 		"PASS app-effects-3"} {
 		if r.code != exitFail || !strings.Contains(strings.Join(strings.Fields(r.out), " "), want) {

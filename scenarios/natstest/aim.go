@@ -52,22 +52,28 @@ func (c *Cluster) recordHits() (waiting []problem) {
 	c.t.Helper()
 	for _, a := range c.program.armed {
 		for range len(a.hits) {
-			hit := <-a.hits
-			label := c.nextLabel()
 			a.triggered = true
-			c.t.Logf("%s: %s", label, hit.Text)
-			// The fault is instantaneous, so it becomes active and is healed at the same time.
-			for _, stage := range []history.Stage{history.StageInForce, history.StageHealing, history.StageHealed} {
-				c.env.Recorder.Event(history.Event{At: hit.At, Name: label + " " + a.fault, Stage: stage,
-					Detail: hit.Text}.OfFault(a.fault, 0))
-			}
+			c.recordHit(c.nextLabel(), a.fault, <-a.hits)
 		}
-		if !a.triggered {
+		if !a.triggered && c.program.tap.IsFull() {
+			waiting = append(waiting, problem{text: fmt.Sprintf("%s has hit no message: the recording has reached its limit "+
+				"of %d entries, so send fewer messages", a.fault, history.MaxTraffic)})
+		} else if !a.triggered {
 			waiting = append(waiting, problem{mayPass: true, // Verify waits, because the message may still come
 				text: fmt.Sprintf("%s has hit no message: call it before the program publishes or acknowledges", a.fault)})
 		}
 	}
 	return waiting
+}
+
+func (c *Cluster) recordHit(label, fault string, hit tap.Hit) {
+	c.t.Helper()
+	c.t.Logf("%s: %s", label, hit.Text)
+	// The fault is instantaneous, so it becomes active and is healed at the same time.
+	for _, stage := range []history.Stage{history.StageInForce, history.StageHealing, history.StageHealed} {
+		c.env.Recorder.Event(history.Event{At: hit.At, Name: label + " " + fault, Stage: stage,
+			Detail: hit.Text}.OfFault(fault, 0))
+	}
 }
 
 func (c *Cluster) disarm() {

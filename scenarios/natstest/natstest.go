@@ -12,7 +12,8 @@
 // panics, or exits without a fault that explains it, fails the test.
 //
 // A proxy records what the program sends and receives, so the program needs no change. The proxy also
-// aims faults at single messages: see [Cluster.DropPublishAck] and [Cluster.Follows].
+// aims faults at single messages: see [Cluster.DropPublishAck], [Cluster.CrashAtEveryPoint] and
+// [Cluster.Follows].
 //
 // [Simulate] runs the same test many times on simulated machines, and repeats a failure exactly.
 //

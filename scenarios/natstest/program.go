@@ -24,12 +24,14 @@ const (
 // programState is the state of the program under test and of the tap, the proxy that records its traffic.
 type programState struct {
 	tap      *tap.Tap
-	instance *tap.Instance
+	instance *tap.Instance // serves [Cluster.URL]
 	url      string
 	excerpts excerpts
 	rules    []history.Rule // from Follows
 	allowed  []string       // failure codes, from Allow
 	armed    []*armedFault
+
+	instances []*tap.Instance // instance, and one for each call of [Cluster.CrashAtEveryPoint]
 }
 
 // startTap starts the proxy, which runs until the test ends.
@@ -39,11 +41,19 @@ func (c *Cluster) startTap() (err error) {
 		return err
 	}
 	c.t.Cleanup(p.tap.Close)
-	p.instance, err = p.tap.Instance(programName, func() []tap.Node { return tap.Nodes(c.cluster.Nodes()) })
-	if err == nil {
-		p.url, err = p.instance.URL()
-	}
+	p.instance, p.url, err = c.addInstance(programName)
 	return err
+}
+
+// addInstance gives a program its own addresses at the proxy.
+func (c *Cluster) addInstance(name string) (instance *tap.Instance, url string, err error) {
+	instance, err = c.program.tap.Instance(name, func() []tap.Node { return tap.Nodes(c.cluster.Nodes()) })
+	if err != nil {
+		return nil, "", err
+	}
+	c.program.instances = append(c.program.instances, instance)
+	url, err = instance.URL()
+	return instance, url, err
 }
 
 // URL returns a comma-separated list with one address for each node, for nats.Connect or for a program in any

@@ -8,6 +8,7 @@ import (
 
 	"github.com/unibus/unibus/faults"
 	"github.com/unibus/unibus/scenarios/engine"
+	"github.com/unibus/unibus/scenarios/internal/app/tap"
 	"github.com/unibus/unibus/scenarios/internal/base/verb"
 	"github.com/unibus/unibus/sut/cluster"
 )
@@ -66,6 +67,9 @@ func (c *Cluster) compile(action, target string, params json.RawMessage) (_ engi
 	d, ok := faults.Lookup(action)
 	if !ok {
 		return engine.Step{}, false, errors.New("no fault or action has this name; see 'chaos list --faults'")
+	}
+	if tap.IsCrash(action) {
+		return engine.Step{}, false, errors.New("it needs a way to restart the program; see CrashAtEveryPoint")
 	}
 	if d.On == faults.OnApp {
 		return engine.Step{}, false, errors.New("it needs the application to run as a separate process; see 'chaos init'")

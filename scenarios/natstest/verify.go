@@ -52,10 +52,14 @@ func (c *Cluster) Verify(streams ...string) {
 			v = c.examine(ctx, g.Members[0], streams) // the program may still work on what has just arrived
 		}
 	}
+	for _, p := range v.problems { // first, so that the output ends with the failures
+		if p.warning {
+			c.t.Log(p.text)
+		}
+	}
 	for _, p := range v.problems {
 		switch {
 		case p.warning:
-			c.t.Log(p.text)
 		case p.mayPass && time.Now().Before(deadline):
 			c.t.Error(p.text + "\nVerify has not waited for this to pass.")
 		default:
@@ -68,9 +72,15 @@ func (c *Cluster) Verify(streams ...string) {
 func (c *Cluster) awaitQuiet(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, quietWithin)
 	defer cancel()
-	for before := c.program.instance.Activity(); await.Sleep(ctx, receivePoll); {
-		now := c.program.instance.Activity()
-		if now == before {
+	activity := func() (all []tap.Activity) {
+		for _, instance := range c.program.instances {
+			all = append(all, instance.Activity())
+		}
+		return all
+	}
+	for before := activity(); await.Sleep(ctx, receivePoll); {
+		now := activity()
+		if slices.Equal(now, before) {
 			return
 		}
 		before = now

@@ -53,6 +53,11 @@ type Runner struct {
 	secrets     []redact.Secret
 	faultsBegun atomic.Bool // set once the normal activity before the faults is recorded
 
+	defaultKills int        // numbers the labels of the default faults that kill an instance
+	crashers     []*Crasher // one for each application that the default faults have crashed
+	// handlingTime is the application's [tap.Tap.HandlingTime] at the end of the crashes, before outages inflate it.
+	handlingTime time.Duration
+
 	// The remaining fields support Compose projects.
 	stack            Stack // the test's private copy of the project
 	removeOnce       sync.Once

@@ -179,11 +179,11 @@ func (c Config) reportedClaims(r *engine.Run, window check.Window) (cs []reports
 	// so add app-serves even if the application printed no operation.
 	gapLimitNeedsClaim := c.Checks.LongestGap > 0 && !reported.driverSucceeded
 	if reported.printedOperation || gapLimitNeedsClaim {
-		cs = append(cs, availabilityClaim("app-serves", "The application's operations succeed", appTarget, window,
+		cs = append(cs, availabilityClaim(r, "app-serves", "The application's operations succeed", appTarget, window,
 			c.Checks.LongestGap))
 	}
 	if reported.driverSucceeded {
-		cs = append(cs, availabilityClaim("app-accepts", "The requests of the drivers succeed", history.TargetDriven,
+		cs = append(cs, availabilityClaim(r, "app-accepts", "The requests of the drivers succeed", history.TargetDriven,
 			window, c.Checks.LongestGap))
 	}
 	first := len(cs) // health claims are numbered from here
@@ -192,8 +192,8 @@ func (c Config) reportedClaims(r *engine.Run, window check.Window) (cs []reports
 			r.NotExamined("What the application prints at shutdown: SIGTERM also stops the programs after the '|' in 'run'.")
 		}
 		if s.Health != "" {
-			healthy := availabilityClaim("app-healthy", "The health URL of "+s.Name+" answers 2xx", s.healthTarget(), window,
-				c.Checks.LongestUnhealthy)
+			healthy := availabilityClaim(r, "app-healthy", "The health URL of "+s.Name+" answers 2xx", s.healthTarget(),
+				window, c.Checks.LongestUnhealthy)
 			cs = append(cs, withEntryName(healthy, len(cs)-first, s.Name, DefaultName))
 		}
 	}
@@ -236,13 +236,21 @@ func outcomeClaim(id, text, name string) reports.Claim {
 
 // availabilityClaim claims that calls to target succeed, with no gap longer than limit. If limit is
 // 0, the longest gap is only reported.
-func availabilityClaim(id, what, target string, window check.Window, limit faults.Duration) reports.Claim {
+func availabilityClaim(r *engine.Run, id, what, target string, window check.Window,
+	limit faults.Duration) reports.Claim {
 	text := what + "; the longest time without a success is reported."
 	if limit > 0 {
 		text = fmt.Sprintf("%s; the longest time without a success is below %v.", what, limit)
 	}
-	return engine.Claim(id, text, check.Availability{Window: window, Kinds: []string{string(history.Call)},
-		Targets: []string{target}, MaxGapSeconds: time.Duration(limit).Seconds()})
+	checker := check.Availability{Window: window, Kinds: []string{string(history.Call)}, Targets: []string{target},
+		MaxGapSeconds: time.Duration(limit).Seconds()}
+	claim := engine.Claim(id, text, checker)
+	if limit == 0 {
+		// Without a limit, a single success satisfies the checker, which is too little to count as a pass. A window
+		// without any success must still fail the run.
+		r.Rec.Last(func(h *history.History) { claim.Information = check.Judge(checker, h).Verdict == check.Pass })
+	}
+	return claim
 }
 
 // appReports summarizes what the applications and drivers reported in a history. An application can print its own

@@ -65,6 +65,10 @@ type Stack interface {
 	// Signal accepts the signals of [process], and SIGTERM, which stops the service in the way that
 	// its Compose file specifies.
 	Signal(ctx context.Context, instance string, sig syscall.Signal) error
+	// CutOff closes a running container's TCP connections, and refuses new ones.
+	CutOff(ctx context.Context, instance string) (Outage, error)
+	// AwaitReady waits until a container runs and passes its health check, if it has one.
+	AwaitReady(ctx context.Context, instance string) error
 	Exec(ctx context.Context, instance, line string, environ []string, stdout, stderr io.Writer) (int, error)
 	// Dial connects to SERVICE:PORT in this copy, once Up has returned.
 	Dial(ctx context.Context, addr string) (net.Conn, error)
@@ -72,6 +76,13 @@ type Stack interface {
 	// make Compose commands operate on this copy instead of the user's real stack.
 	WrapCompose() (dir string, environ []string, err error)
 	Remove(ctx context.Context) error
+}
+
+// An Outage is the result of [Stack.CutOff].
+type Outage interface {
+	// Noticed reports whether another container has tried to reach the service since the outage began.
+	Noticed(ctx context.Context) bool
+	End(ctx context.Context) error
 }
 
 // notLoaded reports whether there is a Compose project whose files have not been loaded, so that

@@ -4,16 +4,18 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/unibus/unibus/faults"
 	"github.com/unibus/unibus/scenarios/engine"
 	"github.com/unibus/unibus/scenarios/internal/app/tap"
+	"github.com/unibus/unibus/sut/base/await"
 )
 
 // This file defines the default application faults, which [Config.Aim] enables. They target the
-// moments at which applications typically lose or duplicate work, such as just after an ack or
-// during a publish.
+// moments at which applications typically lose or duplicate work: every crash point (crashpoints.go),
+// lost publishes and acks, an outage of the database (dependencies.go), and an outage of all servers.
 //
 // An application ([Spec]) runs as one or more instances. Faults at a particular message are applied by the tap, the
 // proxy that records the application's NATS traffic.
@@ -25,34 +27,30 @@ const defaultOutage = 12 * time.Second
 // defaultFaultSteps returns the steps that inject the default faults. The kills come first, because
 // the checkers do not require a retry that a later kill may have interrupted.
 func (g *Runner) defaultFaultSteps() []engine.Step {
-	kills := g.killsAfterAck()
-	specs := slices.Concat(kills, []engine.StepSpec{{Verb: tap.DeliverTwice}, {Verb: tap.DropPublishAck},
-		{Verb: tap.DropPublish}, {Verb: tap.CutBeforeAck}, {Verb: cutApp, For: faults.Duration(defaultOutage)}})
+	specs := []engine.StepSpec{{Verb: tap.DeliverTwice}, {Verb: tap.DropPublishAck}, {Verb: tap.DropPublish},
+		{Verb: tap.CutBeforeAck}, {Verb: cutApp, For: faults.Duration(defaultOutage)}}
 	for i := range specs {
 		specs[i].Label = fmt.Sprintf("aim-%d", i+1)
 	}
-	killSteps, _ := engine.Compile(specs[:len(kills)]) // the specs above are valid
-	otherSteps, _ := engine.Compile(specs[len(kills):])
-	killClients := singleStep("kill each client, and a publisher at its publish", g.killClients)
-	return slices.Concat(killSteps, killClients, otherSteps)
+	otherSteps, _ := engine.Compile(specs) // the specs above are valid
+	steps := singleStep("kill each client at every crash point", g.killClients)
+	if g.Compose != nil && len(g.Verify) > 0 {
+		steps = append(steps, singleStep("cut off the services that 'verify' reads", g.cutOffVerified)...)
+	}
+	return slices.Concat(steps, otherSteps, singleStep("redeliver unacknowledged messages", g.redeliverLeftovers))
 }
 
-// killsAfterAck returns the steps that kill a consumer right after its ack. Work lost that way can be detected only by
-// a 'follows' rule, which says what message each consumed message must lead to, or by a verify command, which looks
-// for effects outside NATS. Without either, it returns no steps.
-func (c Config) killsAfterAck() (steps []engine.StepSpec) {
-	if len(c.Follows)+len(c.Verify) == 0 {
-		return nil
-	}
-	if c.Compose != nil {
-		return []engine.StepSpec{{Verb: tap.KillAfterAck}} // which services consume is not known yet
-	}
-	for _, s := range c.Specs {
-		if s.canRestart() {
-			steps = append(steps, engine.StepSpec{Verb: tap.KillAfterAck, Target: faults.Target{App: s.Name}})
-		}
-	}
-	return steps
+func isDefaultFault(s engine.StepSpec) bool { return strings.HasPrefix(s.Label, "aim-") }
+
+// awaitAnswers waits until the handlers have acked the messages that they hold now, for as long as a publish may take
+// to time out. A handler may wrongly ack after its publish was dropped. If the next fault lost that ack, the
+// redelivery would repeat the publish and hide the mistake.
+func (g *Runner) awaitAnswers(ctx context.Context) {
+	const publishTimeout = 6 * time.Second // client libraries default to 5 s
+	now := g.env.Recorder.Now()
+	ctx, cancel := context.WithTimeout(ctx, publishTimeout+g.handlingTime)
+	defer cancel()
+	await.Until(ctx, pollInterval, func() bool { return len(g.tap.Unsettled(now)) == 0 })
 }
 
 // canRestart reports whether a killed instance comes back. A Compose service always does, because
@@ -71,26 +69,41 @@ func (g *Runner) killClients(ctx context.Context) error {
 				"default faults did not kill it.")
 		}
 	}
+	for _, crasher := range g.crashers { // an application may have taken a rare step since its turn
+		g.noteMissedPoints(crasher.CrashAtEveryPoint(ctx))
+	}
+	g.handlingTime = g.tap.HandlingTime()
 	return ctx.Err()
 }
 
-// killInstances kills one application's instances: first at a publish to each stream that they use,
-// and then any instance that no fault has killed yet.
+// killInstances kills one application's instances: first at every crash point, and then any instance that no fault has
+// killed yet.
 func (g *Runner) killInstances(ctx context.Context, app string, clients []*instance) {
 	step := func(verb string) engine.StepSpec {
-		return engine.StepSpec{Label: "aim-crash", Verb: verb, Target: faults.Target{App: app}}
+		g.defaultKills++
+		return engine.StepSpec{Label: fmt.Sprintf("aim-crash-%d", g.defaultKills), Verb: verb,
+			Target: faults.Target{App: app}}
 	}
-	publishes := g.tap.HasSent(tap.KillAtPublish, tapsOf(clients)...) // has any of them published to a stream?
-	g.awaitRestarts(ctx, clients)
-	if publishes {
-		g.injectAtMessage(ctx, step(tap.KillAtPublish), clients)
-	}
+	taps := tapsOf(clients)
+	crasher := &Crasher{App: app, Tap: g.tap, Instances: taps, Recorder: g.env.Recorder,
+		Restart: func(ctx context.Context, fault string, hit tap.Hit) {
+			clients[slices.Index(taps, hit.Instance)].completeHit(ctx, step(fault), hit)
+			g.awaitRestarts(ctx, clients)
+		}}
+	g.crashers = append(g.crashers, crasher)
+	g.noteMissedPoints(crasher.CrashAtEveryPoint(ctx))
 	for _, in := range clients {
 		if !in.killed.Load() && ctx.Err() == nil {
 			in.injectLastingFault(ctx, step(killApp))
 		}
 	}
 	g.awaitRestarts(ctx, clients)
+}
+
+func (g *Runner) noteMissedPoints(sentences []string) {
+	for _, sentence := range sentences {
+		notExamined(g.env.Recorder, sentence)
+	}
 }
 
 // awaitRestarts waits for killed instances to reconnect, as long as for a first start. Otherwise

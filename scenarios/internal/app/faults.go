@@ -54,20 +54,35 @@ func (g *Runner) Strike(ctx context.Context, s engine.StepSpec) error {
 		if !slices.Contains(names, in.name) {
 			return false
 		}
-		wouldStayDown := killsAtMessage(s.Verb) && g.Compose != nil && !in.spec.canRestart()
+		wouldStayDown := tap.IsCrash(s.Verb) && g.Compose != nil && !in.spec.canRestart()
 		return !all || in.isClient() && !wouldStayDown
 	})
 	if d, _ := faults.Lookup(s.Verb); d.Has(faults.Instant) { // a message fault
+		// The default faults end with an outage, which makes the claim about the recording inconclusive.
+		if !isDefaultFault(s) && g.tap.IsFull() {
+			return fmt.Errorf("%s has no message to hit, because the recording has reached its limit of %d entries; reduce "+
+				"the application's message rate", s.Verb, history.MaxTraffic)
+		}
 		g.injectAtMessage(ctx, s, victims)
 		return ctx.Err()
 	}
 	return await.Each(len(victims), func(i int) error {
+		if s.Verb == cutApp && victims[i].isDependency() {
+			hold := func(Outage) { await.Sleep(ctx, time.Duration(s.For)) }
+			return victims[i].cutOff(ctx, s, g.env.Recorder.Now(), hold)
+		}
 		victims[i].injectLastingFault(ctx, s)
 		return ctx.Err()
 	})
 }
 
-func killsAtMessage(verb string) bool { return verb == tap.KillAfterAck || verb == tap.KillAtPublish }
+// hitTimeout returns how long a message fault waits for a matching message.
+func hitTimeout(sentRecently bool) time.Duration {
+	if sentRecently {
+		return busyHitTimeout
+	}
+	return idleHitTimeout
+}
 
 func tapsOf(instances []*instance) (taps []*tap.Instance) {
 	for _, in := range instances {
@@ -78,11 +93,9 @@ func tapsOf(instances []*instance) (taps []*tap.Instance) {
 
 // injectAtMessage arms a message fault on the victims, and returns when all hits have been handled.
 func (g *Runner) injectAtMessage(ctx context.Context, s engine.StepSpec, victims []*instance) {
-	taps, wait := tapsOf(victims), idleHitTimeout
-	if g.tap.SentRecently(s.Verb, taps...) {
-		wait = busyHitTimeout
-	}
-	wait = cmp.Or(time.Duration(s.For), wait) // for a message fault, For is the time to wait for a hit
+	taps := tapsOf(victims)
+	// For a message fault, For is the time to wait for a hit.
+	wait := cmp.Or(time.Duration(s.For), hitTimeout(g.tap.SentRecently(s.Verb, taps...))+g.handlingTime.Round(time.Second))
 	waitCtx, cancel := context.WithTimeout(ctx, wait)
 	defer cancel()
 	var wg sync.WaitGroup
@@ -96,6 +109,9 @@ func (g *Runner) injectAtMessage(ctx context.Context, s engine.StepSpec, victims
 		wg.Go(func() { in.completeHit(ctx, hitSpec, hit) })
 	}
 	wg.Wait()
+	if hits > 0 && s.Verb == tap.DropPublish && isDefaultFault(s) {
+		g.awaitAnswers(ctx)
+	}
 	if hits == 0 && ctx.Err() == nil {
 		notExamined(g.env.Recorder, fmt.Sprintf("The fault %s: it was not injected, because %s sent no matching "+
 			"publish or ack within %v.", s.Verb, cmp.Or(s.Target.App, "the application"), wait))
@@ -149,7 +165,7 @@ func (in *instance) completeHit(ctx context.Context, s engine.StepSpec, hit tap.
 	f := in.beginFault(s, hit.At, "its messages pass")
 	f.recordActive(hit.At, true /* confirmed */, hit.Text)
 	undo := func() {}
-	if killsAtMessage(s.Verb) {
+	if tap.IsCrash(s.Verb) {
 		undo = in.takeDown(ctx, true /* kill */)
 		in.tap.Restore(s.Verb)
 	}
@@ -164,6 +180,7 @@ func (in *instance) injectLastingFault(ctx context.Context, s engine.StepSpec) {
 		notExamined(in.out.rec, fmt.Sprintf("The fault %s: %s did not run at that time.", s.Verb, in.name))
 		return
 	}
+	isDependency := in.isDependency() // ask now, because a client has no connections either while it is down
 	f := in.beginFault(s, atNow, fmt.Sprintf("it has %d connections", in.tap.Activity().Open))
 	var undo func()
 	switch s.Verb {
@@ -174,6 +191,12 @@ func (in *instance) injectLastingFault(ctx context.Context, s engine.StepSpec) {
 		undo = in.pause(p)
 	case killApp, stopApp:
 		undo = in.takeDown(ctx, s.Verb == killApp)
+	}
+	if isDependency { // it has no NATS traffic that could show the fault or the recovery
+		f.recordActive(atNow, true /* confirmed */, in.name+" is not running")
+		await.Sleep(ctx, time.Duration(s.For))
+		f.heal(func() { undo(); in.awaitReady(ctx) }, "it runs again")
+		return
 	}
 	// Confirm the fault at the tap. A signal does not reach processes outside the process group,
 	// such as a container that the command started.

@@ -149,6 +149,9 @@ func (in *instance) resetWatch() {
 // error.
 func (g *Runner) awaitRecovery(ctx context.Context, limit time.Duration) error {
 	rec, deadline := g.env.Recorder, time.Now().Add(limit)
+	if why, _ := g.pollOnce((*instance).recoveryProblem); why != "" { // a consumer may be blocked by its ack wait
+		g.redeliver(ctx, g.tap.SafeToRedeliver(rec.Now()-int64(ReactionTimeout)))
+	}
 	why := g.pollInstances(ctx, limit, (*instance).recoveryProblem)
 	var down []string
 	for _, in := range g.instances {
@@ -167,6 +170,9 @@ func (g *Runner) awaitRecovery(ctx context.Context, limit time.Duration) error {
 	why = cmp.Or(why, g.drivers.failureReason())
 	if ctx.Err() != nil {
 		return ctx.Err()
+	}
+	for _, crasher := range g.crashers {
+		g.noteMissedPoints(crasher.MissRemainingPoints())
 	}
 	if why != "" {
 		why = "at the end of the run, " + why + " (checks.app_recovery sets the time to wait; 'any' turns this off)"

@@ -90,6 +90,8 @@ func (t Traffic) Claims(h *history.History) (claims []reports.Claim, unexamined 
 	// lack it. If there was such a period, MustReceive limits the claim app-reads to the subscriptions, consumers and
 	// watchers that got a message after the last fault. The others are reported as not checked.
 	hadRecoveryPeriod := slices.ContainsFunc(h.Events, func(e history.Event) bool { return e.Name == recoveryBeganNote })
+	claims, unexamined = t.recordingLimit(h)
+	recordingEndedEarly := len(claims) > 0
 	for _, a := range trafficClaimDefs(t.Follows) {
 		if slices.Contains(t.Skip, a.id()) {
 			unexamined = append(unexamined, fmt.Sprintf("The claim %s, which is turned off: %s", a.id(), a.claim))
@@ -101,12 +103,8 @@ func (t Traffic) Claims(h *history.History) (claims []reports.Claim, unexamined 
 		if judged {
 			claims = append(claims, engine.Claim(a.id(), a.claim, c))
 		}
-		unexamined = append(unexamined, gaps...)
-	}
-	for _, x := range h.Traffic {
-		if x.Kind == history.AppFull {
-			unexamined = append(unexamined, fmt.Sprintf("The application's traffic after %.0f s: recording stopped at "+
-				"the limit of %d entries. Reduce the message rate.", time.Duration(x.At).Seconds(), history.MaxTraffic))
+		if !recordingEndedEarly { // otherwise the notes would describe the recording, and not the application
+			unexamined = append(unexamined, gaps...)
 		}
 	}
 	hasAcks := slices.ContainsFunc(h.Traffic, func(x *history.Traffic) bool { return x.Kind == history.AppAck })
@@ -117,6 +115,22 @@ func (t Traffic) Claims(h *history.History) (claims []reports.Claim, unexamined 
 			"'follows' says what each message should produce.")
 	}
 	return claims, slices.Compact(unexamined) // AppDuplicates and AppPublishes have the same note
+}
+
+// recordingLimit handles a recording that has reached its limit. If that happened before the application had reacted
+// to the faults, it returns a claim that is inconclusive, and that no setting turns off. Otherwise it returns a note.
+func (t Traffic) recordingLimit(h *history.History) (claims []reports.Claim, unexamined []string) {
+	full := slices.IndexFunc(h.Traffic, func(x *history.Traffic) bool { return x.Kind == history.AppFull })
+	if full < 0 {
+		return nil, nil
+	}
+	recorded := trafficClaimDef{Aspect: check.AppRecorded}
+	if c := t.checker(recorded); check.Judge(c, h).Verdict != check.Pass {
+		const statement = "The application's traffic is recorded during all faults."
+		return []reports.Claim{engine.Claim(recorded.id(), statement, c)}, nil
+	}
+	return nil, []string{fmt.Sprintf("The application's traffic after %.0f s: recording stopped at the limit of %d "+
+		"entries, after the last fault.", time.Duration(h.Traffic[full].At).Seconds(), history.MaxTraffic)}
 }
 
 // coverage reports whether h has anything for the checker to check, and describes what stays

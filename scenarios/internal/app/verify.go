@@ -8,6 +8,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/unibus/unibus/reports"
@@ -36,6 +37,8 @@ const (
 	verifyInterval = 2 * time.Second
 	verifyTimeout  = time.Minute     // for one execution of a command
 	maxBacklogTime = 5 * time.Minute // total wait while new effects keep appearing
+	// redeliveryTimeout is the wait for the first effect of the messages that were redelivered early.
+	redeliveryTimeout = 20 * time.Second
 	// Shell exit codes for a command that could not be started.
 	notExecutable, notFound = 126, 127
 )
@@ -116,11 +119,18 @@ func (g *Runner) verify(ctx context.Context) error {
 // verifyUntilSettled reruns the command, because the application may still be working off a
 // backlog. It stops when the command succeeds and finds every accepted request while the application
 // is not working on a request, when the outcome is unknown, or when no new effect has appeared within
-// the recovery limit. If effects still appear after maxBacklogTime, the outcome is unknown.
-// accepted is the result of [Verify.requests].
+// the recovery limit and an early redelivery has not helped. If effects still appear after maxBacklogTime, the outcome
+// is unknown. accepted is the result of [Verify.requests].
 func (g *Runner) verifyUntilSettled(ctx context.Context, v Verify, accepted map[string]bool) (result verifyResult) {
 	timeout, _ := parseLimit(g.Checks.Recovery)
 	began, lastProgress, mostFound := time.Now(), time.Now(), 0
+	// The last resort before an effect counts as missing. It returns until when to wait for the result.
+	redeliver := sync.OnceValue(func() time.Time {
+		if !g.redeliver(ctx, g.tap.Unsettled(g.env.Recorder.Now())) {
+			return time.Time{}
+		}
+		return time.Now().Add(redeliveryTimeout + g.handlingTime)
+	})
 	for await.Sleep(ctx, verifyInterval) {
 		result = g.verifyOnce(ctx, v, accepted)
 		if len(result.rows) > mostFound {
@@ -128,8 +138,12 @@ func (g *Runner) verifyUntilSettled(ctx context.Context, v Verify, accepted map[
 		}
 		complete := result.outcome == history.OK && result.missing == 0 &&
 			!workedOnRequestSince(snapshot(g.env.Recorder), result.startedAt)
+		stalled := time.Since(lastProgress) >= timeout
+		if stalled && result.outcome == history.OK && result.missing > 0 {
+			stalled = time.Now().After(redeliver())
+		}
 		switch {
-		case result.outcome == history.Unknown, complete, time.Since(lastProgress) >= timeout:
+		case result.outcome == history.Unknown, complete, stalled:
 			return result
 		case lastProgress.Sub(began) > maxBacklogTime:
 			result.outcome, result.why = history.Unknown, "the application is still behind with its work; lower the rate"

@@ -29,3 +29,18 @@ func TestVerifyIsRerunIfARequestWasProcessedMeanwhile(t *testing.T) {
 		}
 	}
 }
+
+func TestVerifyNamesAService(t *testing.T) {
+	for v, want := range map[Verify]bool{
+		{In: "my-db", Run: "psql"}:                 true,
+		{In: "tools", Run: "psql -h my-db"}:        true,
+		{Run: "docker compose exec -T my-db psql"}: true,
+		{Run: "psql -p ${PORT_MY_DB_5432}"}:        true,
+		{In: "tools", Run: "psql -h my-dbx"}:       false,
+		{Run: "./list-ids.sh"}:                     false,
+	} {
+		if got := v.names(Spec{Name: "my-db", Service: "my-db"}); got != want {
+			t.Errorf("%+v names my-db: %v", v, got)
+		}
+	}
+}

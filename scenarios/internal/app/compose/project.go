@@ -43,6 +43,7 @@ type Project struct {
 	// Build sets these fields.
 	composeCmd []string // the command that runs the user's Compose
 	relayImage string
+	agent      string // the path of the fault agent's binary
 }
 
 // ForTest checks that the project is safe to run, and returns a copy of c with an application added for each service

@@ -62,7 +62,7 @@ type stack struct {
 
 // Create implements app.Project.
 func (p *Project) Create(ctx context.Context, accept func(app.IncomingConn)) (app.Stack, error) {
-	engine, err := docker.New(ctx, docker.Options{})
+	engine, err := docker.New(ctx, docker.Options{Agent: p.agent})
 	if err != nil {
 		return nil, err
 	}

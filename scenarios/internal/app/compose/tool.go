@@ -51,9 +51,11 @@ func (p *Project) compose(ctx context.Context, name string, file []byte, args ..
 		strings.Join(lines[max(len(lines)-shownLines, 0):], "\n"))
 }
 
-// Build builds the project's images under tags that are private to the tests, and pulls the missing images. pause is
-// the path of the static binary built from docker/pause, which the relays run. Call Build before [Project.Create].
-func (p *Project) Build(ctx context.Context, pause string) (err error) {
+// Build builds the project's images under tags that are private to the tests, and pulls the missing images. pause and
+// agent are the paths of static binaries: docker/pause, which the relays run, and cmd/faultd, which cuts services off.
+// Call Build before [Project.Create].
+func (p *Project) Build(ctx context.Context, pause, agent string) (err error) {
+	p.agent = agent
 	if p.composeCmd, err = findCompose(ctx); err != nil {
 		return err
 	}

@@ -37,6 +37,10 @@ type observation struct {
 	at      int64
 	config  string
 	created time.Time // zero for a stream, so only a consumer can be recognized as recreated
+
+	ephemeral  bool // a consumer that is not durable
+	takesAcks  bool // a consumer whose ack policy is not none
+	maxDeliver int  // of a consumer; not positive if there is no limit
 }
 
 func (t *Tap) observeStream(info *jetstream.StreamInfo) {
@@ -45,7 +49,8 @@ func (t *Tap) observeStream(info *jetstream.StreamInfo) {
 
 func (t *Tap) observeConsumer(info *jetstream.ConsumerInfo) {
 	t.observe(streamOrConsumer{stream: info.Stream, consumer: info.Name},
-		observation{config: consumerConfig(info), created: info.Created})
+		observation{config: consumerConfig(info), created: info.Created, ephemeral: info.Config.Durable == "",
+			takesAcks: info.Config.AckPolicy != jetstream.AckNonePolicy, maxDeliver: info.Config.MaxDeliver})
 }
 
 // observe records how a stream or consumer has changed since its last observation. The first observation counts as an

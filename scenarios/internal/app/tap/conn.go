@@ -57,6 +57,11 @@ type conn struct {
 	closedBy      string                  // history.ByApplication, ByServer or ByHarness; "" while it is open
 	cutByFault    string                  // the fault that cut it, if any
 	lastServerErr string                  // the last -ERR
+
+	held             map[string]bool // the ack subjects of the deliveries that await the application's answer
+	heldRedeliveries int             // how many of those are redeliveries
+
+	handlingSince map[streamOrConsumer]int64 // each consumer's first delivery since the application's last answer
 }
 
 type subscription struct{ subject, queue string }
@@ -85,7 +90,8 @@ func (in *Instance) serve(ctx context.Context, app net.Conn, n Node) {
 	}
 	in.tap.mu.Lock()
 	in.dialCount++
-	c := &conn{Instance: in, node: n, number: in.dialCount, appSocket: app, subs: map[string]subscription{}}
+	c := &conn{Instance: in, node: n, number: in.dialCount, appSocket: app, subs: map[string]subscription{},
+		held: map[string]bool{}, handlingSince: map[streamOrConsumer]int64{}}
 	attempt := c.newTraffic(history.AppDial)
 	in.conns = append(in.conns, c)
 	if len(in.activeCuts) > 0 { // faults that close the instance's connections and refuse new ones
@@ -127,6 +133,7 @@ func (c *conn) relay(ctx context.Context) error {
 		defer close(forwarded)
 		c.pump(app, server, c.handleClientFrame)
 		c.recordClose(history.ByApplication)
+		c.nakAfterCrash(ctx, server)
 		// Close only the write side. Closing a socket with unread data resets the connection, which
 		// could lose the application's last publishes.
 		if half, ok := nodeSocket.(interface{ CloseWrite() error }); !ok || half.CloseWrite() != nil {
@@ -264,9 +271,14 @@ func (c *conn) recordCloseLocked(by string) bool {
 // cut closes the application's side only, so frames already forwarded still reach the node. Tap.mu
 // must be held.
 func (c *conn) cut(fault string) {
+	c.silence(fault)
+	_ = c.appSocket.Close()
+}
+
+// silence records the connection as cut, and lets no further frame pass. Tap.mu must be held.
+func (c *conn) silence(fault string) {
 	c.cutByFault = cmp.Or(c.cutByFault, fault)
 	c.recordCloseLocked(history.ByHarness)
-	_ = c.appSocket.Close()
 }
 
 // watchStalls records that the application has stopped reading. While a write to it is blocked, the

@@ -3,8 +3,8 @@ package tap
 import (
 	"context"
 	"fmt"
-	"math"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/unibus/unibus/reports/history"
@@ -16,18 +16,12 @@ import (
 // example, drop-publish on a service that publishes to ORDERS and AUDIT drops one publish to each, and then disarms
 // itself. Hitting only the first message would usually leave the quieter stream untested.
 
-// The message faults, as package faults names them.
+// The message faults, as package faults names them. crash.go has those that also kill the process.
 const (
 	DropPublish    = "drop-publish"     // the publish reaches no server
 	DropPublishAck = "drop-publish-ack" // the stream stores the message, but the PubAck is lost
 	CutBeforeAck   = "cut-before-ack"   // the connection closes instead of forwarding an ack
 	DeliverTwice   = "deliver-twice"    // an ack is replaced with a nak
-	// KillAfterAck forwards an ack and then cuts the instance off: its connections are closed, and new ones refused.
-	// The caller must kill the process and call [Instance.Restore].
-	KillAfterAck = "kill-after-ack"
-	// KillAtPublish drops a publish and cuts the instance off. The caller proceeds as for
-	// KillAfterAck.
-	KillAtPublish = "kill-at-publish"
 )
 
 const (
@@ -47,6 +41,7 @@ type armedFault struct {
 	fault     string
 	instances []*Instance
 	remaining map[streamOrConsumer]bool // targets that were in use when the fault was armed, and have not been hit yet
+	only      streamOrConsumer          // if set, the one target that may be hit
 	done      []streamOrConsumer        // targets already hit
 	hits      chan Hit                  // has room for maxHits, so sending under Tap.mu never blocks
 }
@@ -57,8 +52,12 @@ type armedFault struct {
 func (t *Tap) ArmFault(ctx context.Context, fault string, instances ...*Instance) <-chan Hit {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	a := &armedFault{fault: fault, instances: instances, remaining: t.usedTargets(fault, instances, inUseWindow),
-		hits: make(chan Hit, maxHits)}
+	return t.arm(ctx, &armedFault{fault: fault, instances: instances,
+		remaining: t.usedTargets(fault, instances, inUseWindow)})
+}
+
+func (t *Tap) arm(ctx context.Context, a *armedFault) <-chan Hit {
+	a.hits = make(chan Hit, maxHits)
 	t.armedFaults = append(t.armedFaults, a)
 	context.AfterFunc(ctx, func() {
 		t.mu.Lock()
@@ -75,17 +74,11 @@ func (t *Tap) SentRecently(fault string, instances ...*Instance) bool {
 	return len(t.usedTargets(fault, instances, inUseWindow)) > 0
 }
 
-// HasSent is like [Tap.SentRecently], but considers the whole run.
-func (t *Tap) HasSent(fault string, instances ...*Instance) bool {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	return len(t.usedTargets(fault, instances, math.MaxInt64)) > 0
-}
-
 // usedTargets returns the fault's targets that the instances have used within the given time.
 func (t *Tap) usedTargets(fault string, instances []*Instance, within time.Duration) map[streamOrConsumer]bool {
 	targets := map[streamOrConsumer]bool{}
-	targetsStreams := fault == DropPublish || fault == DropPublishAck || fault == KillAtPublish
+	crash, _ := lookupCrashFault(fault)
+	targetsStreams := fault == DropPublish || fault == DropPublishAck || crash.onStreams
 	for _, in := range instances {
 		for target, usedAt := range in.lastUsed {
 			isStream := target.consumer == ""
@@ -109,7 +102,8 @@ func (t *Tap) disarm(a *armedFault) {
 // Tap.mu must be held.
 func (c *conn) tryHit(fault string, target streamOrConsumer, entry *history.Traffic) bool {
 	for _, a := range c.tap.armedFaults {
-		if a.fault != fault || !slices.Contains(a.instances, c.Instance) || slices.Contains(a.done, target) {
+		spared := slices.Contains(a.done, target) || a.only.stream != "" && a.only != target
+		if a.fault != fault || !slices.Contains(a.instances, c.Instance) || spared {
 			continue
 		}
 		entry.Fault = fault
@@ -127,15 +121,33 @@ func (c *conn) tryHit(fault string, target streamOrConsumer, entry *history.Traf
 // dropsPublish reports whether a fault drops this publish. Only a subject family, such as "orders.*.paid", that a
 // stream has acknowledged before can be hit, because other requests look the same on the wire.
 func (c *conn) dropsPublish(entry *history.Traffic) bool {
-	stream := c.tap.streamByFamily[entry.Family()]
+	stream := c.tap.streamByFamily[familyOf(entry)]
 	if stream == "" {
 		return false
 	}
-	if c.tryHit(KillAtPublish, streamOrConsumer{stream: stream}, entry) {
-		c.cutAllLocked(KillAtPublish)
-		return true
+	return c.tryCrash(KillAtPublish, streamOrConsumer{stream: stream}, entry) ||
+		c.tryHitPublish(DropPublish, entry, stream)
+}
+
+// familyOf returns the subject family of a publish. All keys of a KV bucket are one family, because a key need not
+// look like an ID.
+func familyOf(publish *history.Traffic) string {
+	if key, isKV := strings.CutPrefix(publish.Subject, "$KV."); isKV {
+		bucket, _, _ := strings.Cut(key, ".")
+		return "$KV." + bucket
 	}
-	return c.tryHitPublish(DropPublish, entry, stream)
+	return publish.Family()
+}
+
+// handlePublishAck applies any armed fault to f, the PubAck of a message that the stream has just stored.
+func (c *conn) handlePublishAck(sent *history.Traffic, f *frame) {
+	stream := streamOrConsumer{stream: sent.Stream}
+	switch {
+	case c.tryHitPublish(DropPublishAck, sent, sent.Stream), c.tryCrash(KillBeforePublishAck, stream, sent):
+		f.drop()
+	case c.tryCrash(KillAfterPublishAck, stream, sent):
+		sent.Fault = "" // the PubAck itself reaches the application
+	}
 }
 
 // tryHitPublish is like [conn.tryHit], but spares the retry of the last publish that was hit, so
@@ -160,10 +172,43 @@ func isRetry(publish, earlier *history.Traffic) bool {
 	return contentOf(publish) == contentOf(earlier)
 }
 
+// anyEphemeral replaces the name of an ephemeral consumer in a target, because each process creates its own. No
+// consumer can have this name.
+const anyEphemeral = "*"
+
+// consumerTarget returns the target of the faults that hit a delivery or an ack.
+func (t *Tap) consumerTarget(x *history.Traffic) streamOrConsumer {
+	target := streamOrConsumer{stream: x.Stream, consumer: x.Consumer}
+	if t.lastObserved[target].ephemeral {
+		target.consumer = anyEphemeral
+	}
+	return target
+}
+
+// handleDelivery applies any armed fault to a delivery from a consumer to which the instance sends acks.
+func (c *conn) handleDelivery(entry *history.Traffic, f *frame) {
+	consumer := c.tap.consumerTarget(entry)
+	_, hasAcked := c.lastUsed[consumer]
+	if hasAcked || c.tap.lastObserved[consumedMessageOf(entry).consumer].takesAcks {
+		c.beginHandling(entry, f.reply)
+	}
+	if !hasAcked {
+		return
+	}
+	c.hold(f.reply, entry)
+	switch {
+	case entry.Count > 1: // as for acks, only first deliveries are hit
+	case c.tryCrash(KillBeforeDelivery, consumer, entry):
+		f.drop()
+	case c.tryCrash(KillAfterDelivery, consumer, entry):
+		entry.Fault = "" // the message itself reaches the application
+	}
+}
+
 // handleAck applies any armed fault to an ack, and records the ack. Only positive acks of first
 // deliveries are hit, so that faults do not exhaust max_deliver.
 func (c *conn) handleAck(entry *history.Traffic, f *frame) {
-	consumer := streamOrConsumer{stream: entry.Stream, consumer: entry.Consumer}
+	consumer := c.tap.consumerTarget(entry)
 	c.lastUsed[consumer] = entry.At
 	switch {
 	case entry.Text != history.SaidAck || entry.Count > 1: // not a positive ack, or the ack of a redelivery
@@ -172,9 +217,17 @@ func (c *conn) handleAck(entry *history.Traffic, f *frame) {
 	case c.tryHit(CutBeforeAck, consumer, entry):
 		f.drop()
 		c.cut(CutBeforeAck) // only this connection, and the client may reconnect at once
-	case c.tryHit(KillAfterAck, consumer, entry):
-		c.cutAllLocked(KillAfterAck) // all of its connections, until Restore
-		entry.Fault = ""             // the ack itself reaches the server
+	case c.tryCrash(KillBeforeAck, consumer, entry):
+		f.drop()
+		c.hold(f.subject, entry) // it may have been delivered before the instance's first ack
+	case c.tryCrash(KillAfterAck, consumer, entry):
+		entry.Fault = "" // the ack itself reaches the server
+	}
+	if isFinal := entry.Text != history.SaidProgress && entry.Text != ""; isFinal {
+		c.endHandling(entry)
+		if !f.dropped() {
+			c.release(f.subject, entry)
+		}
 	}
 	c.record(*entry)
 }
@@ -184,14 +237,25 @@ func describeHit(x *history.Traffic) string {
 	switch x.Fault {
 	case DropPublish:
 		return fmt.Sprintf("%s's publish to %s was dropped before it reached a server", x.Instance, x.Subject)
-	case KillAtPublish:
-		return fmt.Sprintf("%s was killed while publishing to %s; the message did not reach a server", x.Instance, x.Subject)
 	case DropPublishAck:
 		return fmt.Sprintf("%s stored %s's message as #%d, but the publish ack was lost", x.Stream, x.Instance, x.Seq)
 	case DeliverTwice:
 		return fmt.Sprintf("%s's ack for %s was lost, so the server redelivers the message", x.Instance, delivery)
 	case CutBeforeAck:
 		return fmt.Sprintf("%s's connection was cut before its ack for %s reached the server", x.Instance, delivery)
+	case KillBeforeDelivery:
+		return fmt.Sprintf("%s was killed while %s was on its way, so the server redelivers it", x.Instance, delivery)
+	case KillAfterDelivery:
+		return fmt.Sprintf("%s was killed right after it received %s", x.Instance, delivery)
+	case KillAtPublish:
+		return fmt.Sprintf("%s was killed while publishing to %s; the message did not reach a server", x.Instance, x.Subject)
+	case KillBeforePublishAck:
+		return fmt.Sprintf("%s was killed after %s had stored its message as #%d, before the publish ack arrived",
+			x.Instance, x.Stream, x.Seq)
+	case KillAfterPublishAck:
+		return fmt.Sprintf("%s was killed right after the publish ack for %s #%d", x.Instance, x.Stream, x.Seq)
+	case KillBeforeAck:
+		return fmt.Sprintf("%s was killed before its ack for %s reached the server", x.Instance, delivery)
 	}
 	return fmt.Sprintf("%s was killed right after it acked %s", x.Instance, delivery)
 }

@@ -114,9 +114,13 @@ func cutSize(args []string) ([]string, int) {
 // drop prevents f from being forwarded.
 func (f *frame) drop() { f.raw = f.raw[:0] }
 
+func (f *frame) dropped() bool { return len(f.raw) == 0 }
+
 // replace turns f into a PUB to the same subject with the given payload and no reply subject.
-func (f *frame) replace(payload string) {
-	f.raw = fmt.Appendf(f.raw[:0], "PUB %s %d\r\n%s\r\n", f.subject, len(payload), payload)
+func (f *frame) replace(payload string) { f.raw = appendPublish(f.raw[:0], f.subject, payload) }
+
+func appendPublish(frames []byte, subject, payload string) []byte {
+	return fmt.Appendf(frames, "PUB %s %d\r\n%s\r\n", subject, len(payload), payload)
 }
 
 // status returns the header's status, such as "503" or "100 Idle Heartbeat", or "" for an ordinary

@@ -35,7 +35,7 @@ func (t *Tap) describe(entry *history.Traffic, f *frame) {
 		switch lower := strings.ToLower(name); {
 		case name == "Nats-Msg-Id": // the server matches this name case-sensitively
 			entry.MsgID = clip(value)
-		case strings.HasPrefix(name, "Nats-Expected-Last-") || name == "Nats-Batch-Id":
+		case strings.HasPrefix(name, "Nats-Expected-Last-"):
 			entry.Conditional = true // the stream may rightly refuse it
 		case name == "Nats-Stream-Source": // remember which message this one was sourced from
 			var from msgLocation
@@ -71,15 +71,13 @@ func (t *Tap) describe(entry *history.Traffic, f *frame) {
 func describeRetention(entry *history.Traffic, f *frame) {
 	entry.Bytes = len(f.subject) + len(f.header) + len(f.payload)
 	for name, value := range f.headers() {
-		switch {
-		case name == "Nats-TTL":
+		switch name {
+		case "Nats-TTL":
 			entry.TTL = cmp.Or(entry.TTL, history.ParseTTL(value))
-		case name == "Nats-Rollup":
+		case "Nats-Rollup":
 			entry.Rollup = clip(value)
-		case name == "Nats-Schedule": // replaces its subject's schedule, and may fire at once
+		case "Nats-Schedule": // replaces its subject's schedule, and may fire at once
 			entry.TTL, entry.Rollup = 1, "sub" // so treat it as a subject rollup with a TTL of 1 ns
-		case name == "Nats-Batch-Commit" && value == "eob": // only ends an atomic batch, and is not stored
-			entry.Bytes = 0
 		}
 	}
 }

@@ -20,6 +20,9 @@ import (
 
 // handleServerFrame records a frame from the server, and may drop it.
 func (c *conn) handleServerFrame(f *frame) {
+	if c.cutByFault != "" {
+		defer f.drop() // after a crash fault, the application's socket is still open
+	}
 	switch f.op {
 	case "PONG": // the answer to the PING that follows CONNECT
 		c.markLoggedIn()
@@ -65,10 +68,16 @@ func (c *conn) recordDelivery(f *frame) {
 	isAnswer := !ofConsumer && (isInbox(f.subject) || f.status() != "")
 	closed := c.closedBy != ""
 	historyFull := c.tap.entriesLeft < 0
-	if closed || isAnswer || historyFull {
+	if isAnswer || historyFull {
 		return
 	}
 	c.tap.describe(&x, f)
+	if ofConsumer {
+		c.handleDelivery(&x, f)
+	}
+	if closed {
+		return
+	}
 	if !ofConsumer {
 		x.Filter, x.Queue = clip(c.subs[f.sid].subject), clip(c.subs[f.sid].queue)
 		if x.Reply { // a request, which the application has yet to answer
@@ -78,8 +87,7 @@ func (c *conn) recordDelivery(f *frame) {
 	c.record(x)
 }
 
-// handlePublishReply records the outcome of the publish sent, to which f is the reply. It drops a PubAck if the fault
-// drop-publish-ack is armed.
+// handlePublishReply records the outcome of the publish sent, to which f is the reply. A fault may drop a PubAck.
 func (c *conn) handlePublishReply(sent *history.Traffic, f *frame) {
 	var ack struct {
 		jetstream.PubAck
@@ -100,13 +108,10 @@ func (c *conn) handlePublishReply(sent *history.Traffic, f *frame) {
 	case ack.Stream != "" && ack.Sequence > 0:
 		sent.Stream, sent.Seq, sent.Duplicate = clip(ack.Stream), ack.Sequence, ack.Duplicate
 		// Message faults need to know which subjects lead to a stream, and which streams are in use; see faults.go.
-		c.tap.streamByFamily[sent.Family()] = sent.Stream
+		c.tap.streamByFamily[familyOf(sent)] = sent.Stream
 		c.lastUsed[streamOrConsumer{stream: sent.Stream}] = sent.Done
-		if c.closedBy != "" || sent.Duplicate {
-			break // the PubAck is lost anyway, or this publish stored nothing
-		}
-		if c.tryHitPublish(DropPublishAck, sent, sent.Stream) {
-			f.drop()
+		if c.closedBy == "" && !sent.Duplicate { // otherwise the PubAck is lost anyway, or this publish stored nothing
+			c.handlePublishAck(sent, f)
 		}
 	}
 	c.tap.complete(sent)

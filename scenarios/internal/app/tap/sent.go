@@ -115,6 +115,9 @@ func (c *conn) publishMessage(entry *history.Traffic, f *frame) {
 	}
 	c.tap.describe(entry, f)
 	describeRetention(entry, f)
+	if c.addToBatch(entry, f) {
+		return
+	}
 	if !entry.Reply {
 		// No reply will come, so record the message now.
 		c.tap.complete(entry)

@@ -32,6 +32,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"time"
 
 	"github.com/unibus/unibus/reports/history"
 )
@@ -79,6 +80,8 @@ type Tap struct {
 	published      map[contentKey]publishState      // every message that the application has published
 	lastObserved   map[streamOrConsumer]observation // last known configuration of each stream and consumer
 	origins        map[msgLocation]msgLocation      // sourced message -> the message that it was copied from
+	committed      map[*history.Traffic]batch       // atomic batches, by the commit that awaits its reply
+	unsettled      map[consumedMessage]lastDelivery // see handling.go
 }
 
 // contentKey identifies a message by subject and digest, so retries of a publish have the same
@@ -109,7 +112,8 @@ func New(opts Options) (*Tap, error) {
 	opts.Host = cmp.Or(opts.Host, "127.0.0.1")
 	t := &Tap{opts: opts, ruleKeys: keys, entriesLeft: history.MaxTraffic, streamByFamily: map[string]string{},
 		published: map[contentKey]publishState{}, lastObserved: map[streamOrConsumer]observation{},
-		origins: map[msgLocation]msgLocation{}}
+		origins: map[msgLocation]msgLocation{}, committed: map[*history.Traffic]batch{},
+		unsettled: map[consumedMessage]lastDelivery{}}
 	t.ctx, t.cancel = context.WithCancel(context.Background())
 	return t, nil
 }
@@ -149,16 +153,31 @@ func (t *Tap) reserveEntry() bool {
 	return t.entriesLeft >= 0
 }
 
+// IsFull reports whether the recording has reached its limit, after which no fault hits a message.
+func (t *Tap) IsFull() bool {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return t.entriesLeft < 0
+}
+
 // complete finishes tracking x. It records a publish, for which space must have been reserved, or a
 // removal request that got no reply. t.mu must be held.
 func (t *Tap) complete(x *history.Traffic) {
 	if x.Change != nil { // a purge or deletion
 		t.recordRemoval(x, false /* confirmed */)
 	}
-	if x.Kind == history.AppPublish {
-		content := contentOf(x)
-		t.published[content] = publishState{unconfirmed: t.published[content].unconfirmed || x.Outcome != history.OK}
-		t.opts.Recorder.Traffic(*x)
+	if x.Kind != history.AppPublish {
+		return
+	}
+	messages := batch{x}
+	if committed, isCommit := t.committed[x]; isCommit {
+		messages = committed.resolve(*x)
+		delete(t.committed, x)
+	}
+	for _, m := range messages {
+		content := contentOf(m)
+		t.published[content] = publishState{unconfirmed: t.published[content].unconfirmed || m.Outcome != history.OK}
+		t.opts.Recorder.Traffic(*m)
 	}
 }
 
@@ -178,11 +197,15 @@ type Instance struct {
 	lastUsed   map[streamOrConsumer]int64  // last PubAck of each stream, and last ack to each consumer
 	lastHit    map[string]*history.Traffic // last publish that a fault hit, by stream
 
+	lastRedeliveryAt int64         // when it last received or answered a redelivery
+	handlingTime     time.Duration // see handling.go
+
 	// This state is per instance because a client keeps its inboxes when it reconnects.
 	pendingRequests map[string][]*history.Traffic // requests sent by the instance, by reply subject
 	unanswered      map[string]*history.Traffic   // requests delivered to the instance, by reply subject
 	inboxes         map[string]*inbox             // by subscription subject
 	fetching        map[streamOrConsumer]bool     // consumers that it reads with a new subscription per pull
+	openBatches     map[string]batch              // atomic batches without a commit so far, by ID
 }
 
 // Activity holds an instance's connection state and cumulative counters.
@@ -210,7 +233,7 @@ func (t *Tap) AddExternalInstance(name string, nodes func() []Node, addrs map[st
 	in := &Instance{Name: name, tap: t, nodes: nodes, externalAddrs: true, ports: addrs,
 		lastUsed: map[streamOrConsumer]int64{}, lastHit: map[string]*history.Traffic{},
 		pendingRequests: map[string][]*history.Traffic{}, unanswered: map[string]*history.Traffic{},
-		inboxes: map[string]*inbox{}, fetching: map[streamOrConsumer]bool{}}
+		inboxes: map[string]*inbox{}, fetching: map[streamOrConsumer]bool{}, openBatches: map[string]batch{}}
 	t.mu.Lock()
 	t.instances = append(t.instances, in)
 	t.mu.Unlock()
@@ -297,21 +320,32 @@ func (in *Instance) Activity() Activity {
 func (in *Instance) Cut(fault string) int {
 	in.tap.mu.Lock()
 	defer in.tap.mu.Unlock()
-	return in.cutAllLocked(fault)
-}
-
-func (in *Instance) cutAllLocked(fault string) int {
-	in.activeCuts = append(in.activeCuts, fault)
-	for _, c := range in.conns {
-		c.cut(fault)
-	}
+	in.silenceLocked(fault)
+	in.closeSilencedLocked()
 	return len(in.conns)
 }
 
-// Restore undoes one [Instance.Cut] by the same fault.
+// silenceLocked lets no further frame of the instance pass, and refuses new connections until [Instance.Restore].
+func (in *Instance) silenceLocked(fault string) {
+	in.activeCuts = append(in.activeCuts, fault)
+	for _, c := range in.conns {
+		c.silence(fault)
+	}
+}
+
+func (in *Instance) closeSilencedLocked() {
+	for _, c := range in.conns {
+		if c.cutByFault != "" {
+			_ = c.appSocket.Close()
+		}
+	}
+}
+
+// Restore undoes one [Instance.Cut] by the same fault, or one hit of a crash fault.
 func (in *Instance) Restore(fault string) {
 	in.tap.mu.Lock()
 	defer in.tap.mu.Unlock()
+	in.closeSilencedLocked()
 	if i := slices.Index(in.activeCuts, fault); i >= 0 {
 		in.activeCuts = slices.Delete(in.activeCuts, i, i+1)
 	}

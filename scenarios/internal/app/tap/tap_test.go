@@ -195,6 +195,7 @@ func TestNothingPassesAfterAKillAtAPublish(t *testing.T) {
 	must(js.PublishAsync("orders.2", nil))
 	_ = js.Conn().Publish("orders.3", nil) // the connection may be cut already
 	<-hits
+	s.in.Restore(tap.KillAtPublish)
 	await.Until(s.ctx, time.Millisecond, func() bool { return s.server.NumClients() == 1 })
 	if stored, x := must(direct.Info(s.ctx)).State.Msgs, s.nth(2, history.AppPublish); stored != 1 ||
 		x.Outcome != history.Failed {
@@ -216,6 +217,7 @@ func TestFaultsAtAcks(t *testing.T) {
 			}
 			continue
 		}
+		s.in.Restore(fault)
 		await.Until(s.ctx, time.Millisecond, func() bool {
 			return s.server.NumClients() == 1 && must(direct.Consumer(s.ctx, "billing")).CachedInfo().NumAckPending == unacked
 		})
