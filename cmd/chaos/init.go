@@ -35,7 +35,8 @@ func initCmd() *cobra.Command {
 		Use: "init [FILE]", Short: "Write an experiment for your deployment and application", Args: cobra.MaximumNArgs(1),
 		Long: `init writes a file (default chaos.yaml) for 'chaos run', and reports what it did and did not find.
 It searches this folder for a Compose file with its applications, Kubernetes manifests, nats-server
-configurations, and files with streams, consumers and buckets.
+configurations, and files with streams, consumers and buckets. If the Compose file builds a
+server's image, init builds it with Docker and reads the configuration from the image.
 
 --from names another source: a folder, a file, - for standard input, or the URL of a running
 cluster, which is only read. With several sources, the first one that has servers defines the
@@ -74,7 +75,13 @@ func printSchema(cmd *cobra.Command) error {
 }
 
 func (f *initFlags) writeExperiment(cmd *cobra.Command, path string) error {
-	d, err := discover.New(path)
+	var images runner.ImageReader
+	defer func() {
+		if err := images.Close(cmd.Context()); err != nil {
+			cmd.PrintErrln("cannot remove the temporary containers and images:", err)
+		}
+	}()
+	d, err := discover.New(path, &images)
 	if err != nil {
 		return err
 	}

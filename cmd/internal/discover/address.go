@@ -7,8 +7,6 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-
-	"github.com/unibus/unibus/sut/base/spelling"
 )
 
 // This file detects whether one Compose service is configured with the address of another. An address may be a
@@ -40,19 +38,33 @@ func (s service) envAndArgValues() []string {
 	for _, arg := range s.command[min(1, len(s.command)):] { // without the program's name
 		values = append(values, arg[strings.Index(arg, "=")+1:])
 	}
+	return append(values, s.dockerfileValues()...)
+}
+
+// dockerfileValues returns the settings in the service's Dockerfile, without the variables that Compose overrides. For
+// NAME=value, it returns only the value.
+func (s service) dockerfileValues() (values []string) {
+	for _, word := range s.fromImage.hints.settings {
+		name, _, _ := strings.Cut(word, "=")
+		if _, overridden := s.env[name]; !overridden {
+			values = append(values, word[strings.Index(word, "=")+1:])
+		}
+	}
 	return values
 }
 
 // addressTexts returns the texts that may contain an address: the command, the environment values, and the
-// contents of individually mounted files.
+// contents of individually mounted or copied files.
 func (s service) addressTexts() []string {
-	texts := slices.AppendSeq(slices.Clone(s.command), maps.Values(s.env))
-	for _, m := range s.mounts {
-		if isFile(m.source) {
-			text, _ := spelling.ReadFile(m.source, maxFileBytes) // an unreadable or oversized file counts as empty
-			m.content = string(text)
+	texts := slices.AppendSeq(slices.Concat(s.command, s.dockerfileValues()), maps.Values(s.env))
+	files := slices.Clone(s.mounts)
+	for _, path := range s.fromImage.hints.copiedPaths {
+		files = append(files, mount{source: path})
+	}
+	for _, m := range files {
+		if m.source == "" || isFile(m.source) {
+			texts = append(texts, m.text())
 		}
-		texts = append(texts, m.content)
 	}
 	return texts
 }

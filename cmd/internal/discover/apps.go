@@ -84,7 +84,7 @@ func (d *Draft) addApplications(p *project) {
 		d.application.Compose = d.composeKeys(p)
 	}
 	targets = append(targets, p.otherWorkTargets(d.application.Compose)...)
-	d.application.suggestions = d.suggestDriveKey(targets) + suggestVerifyKey(p.otherServices)
+	d.application.suggestions = d.suggestDriveKey(targets) + p.suggestVerifyKey()
 }
 
 // needsComposeKey reports whether the experiment needs the 'compose' key. It does unless the project has no service to

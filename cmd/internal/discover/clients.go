@@ -161,10 +161,10 @@ func (p *project) codePaths(s service) (paths []string) {
 		if dir := filepath.Dir(dockerfileOf(b)); dir != b.Context && p.codeIndex.scan(dir).hasSource {
 			return []string{dir} // the Dockerfile lies next to one of several programs in the build context
 		}
-		paths = slices.Clone(s.copiedPaths) // what the Dockerfile copies into the image
+		paths = slices.Clone(s.fromImage.hints.copiedPaths) // what the Dockerfile copies into the image
 		// If the image copies only something that is built beforehand, the source may be anywhere in the context.
 		copiesSource := slices.ContainsFunc(paths, func(path string) bool { return p.codeIndex.scan(path).hasSource })
-		if !copiesSource && s.copiesUnknown {
+		if !copiesSource && s.fromImage.hints.copiesUnknown {
 			paths = append(paths, b.Context)
 		}
 	}
@@ -186,5 +186,7 @@ func (p *project) codeEvidenceOf(s service) (all codeEvidence) {
 // copiesNATSCode reports whether anything that the service's Dockerfile copies mentions NATS. Unlike codeEvidenceOf, it
 // always includes libraries shared with other services.
 func (p *project) copiesNATSCode(s service) bool {
-	return slices.ContainsFunc(s.copiedPaths, func(path string) bool { return p.codeIndex.scan(path).usesNATS })
+	return slices.ContainsFunc(s.fromImage.hints.copiedPaths, func(path string) bool {
+		return p.codeIndex.scan(path).usesNATS
+	})
 }

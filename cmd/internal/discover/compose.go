@@ -17,21 +17,26 @@ import (
 // separates the nats-server services from the rest, and adds the servers and their clients to the Draft, which is the
 // experiment being written. "A run" is a later 'chaos run' of that experiment.
 
-// service is a Compose service, combined with what its Dockerfile says about the image.
+// service is a Compose service, combined with what is known about its image.
 type service struct {
 	container
 	spec types.ServiceConfig
 	// hosts lists the names and addresses by which other services reach this one. Some may be empty.
 	hosts []string
-	// exposedPorts lists the TCP ports in the image's EXPOSE instructions.
-	exposedPorts []string
+	// fromImage describes the image before the Compose settings are applied.
+	fromImage serviceImage
 
 	protocols  []protocol       // the protocols for which the service has a server's address
 	likelihood clientLikelihood // how likely the service is to be a NATS client
 	// untestedServers is set only for a server or client outside the tested cluster. It lists the servers that the
 	// service connects to, and includes the service itself if it is a server.
 	untestedServers []string
-	buildInputs
+}
+
+// projectReader loads projects. Its caches are shared by all the projects that it loads.
+type projectReader struct {
+	codeIndex codeIndex
+	images    *imageCache
 }
 
 // composeSource is the part of a run's Compose reader that this package uses. Sharing that code keeps the draft
@@ -64,7 +69,7 @@ type project struct {
 	paths, profiles []string // as for 'docker compose -f' and '--profile'; a path may also be a directory
 	files           []string // all Compose files, including those from 'include' and 'extends'
 	source          composeSource
-	codeIndex       codeIndex
+	projectReader
 
 	servers, otherServices []service // the services that run nats-server, and the rest
 	guessedClients         []string  // services whose prebuilt image is guessed to be the application
@@ -78,7 +83,7 @@ type project struct {
 }
 
 // readProject loads the Compose files at paths with the given profiles, and classifies the services.
-func (x codeIndex) readProject(ctx context.Context, doc document, paths, profiles []string) (*project, error) {
+func (r projectReader) readProject(ctx context.Context, doc document, paths, profiles []string) (*project, error) {
 	var text []byte
 	if doc.path == standardInput {
 		text = doc.text
@@ -88,13 +93,13 @@ func (x codeIndex) readProject(ctx context.Context, doc document, paths, profile
 		return nil, err
 	}
 	p := &project{
-		Project: source.Project, doc: doc, paths: paths, files: source.Files, source: source, codeIndex: x,
+		Project: source.Project, doc: doc, paths: paths, files: source.Files, source: source, projectReader: r,
 		dotEnv: source.DotEnv, envFiles: source.EnvFiles, missingEnvFiles: source.Missing,
 		unsetVars: source.Unset, placeholderVars: source.PlaceholderVars, needsValues: source.NeedsValues,
 	}
 	p.profiles = slices.DeleteFunc(slices.Clone(p.Profiles), func(name string) bool { return name == "" })
 	for _, name := range p.ServiceNames() {
-		image, err := imageOf(p.Services[name])
+		image, err := r.images.imageOf(ctx, p.Project, p.Services[name])
 		if err != nil {
 			return nil, err
 		}
@@ -105,6 +110,16 @@ func (x codeIndex) readProject(ctx context.Context, doc document, paths, profile
 		default:
 			p.otherServices = append(p.otherServices, s)
 		}
+	}
+	if len(p.servers) == 0 {
+		// The server may be in an image that cannot be read. Asking the user is better than testing default servers.
+		p.otherServices = slices.DeleteFunc(p.otherServices, func(s service) bool {
+			mayBeServer := s.imageErr != nil && s.resemblesServer()
+			if mayBeServer {
+				p.servers = append(p.servers, s)
+			}
+			return mayBeServer
+		})
 	}
 	for i, s := range p.otherServices {
 		p.otherServices[i].protocols = p.protocolsOf(s)
@@ -135,9 +150,7 @@ func (d *Draft) addProject(ctx context.Context, p *project) error {
 	var servers []*server
 	serviceOf := map[*server]service{}
 	for _, s := range p.servers {
-		if err := p.restoreReferences(&s, withRefs.Services[s.name]); err != nil {
-			return err
-		}
+		p.restoreReferences(&s, withRefs.Services[s.name])
 		for range min(s.spec.GetScale(), maxReplicas) {
 			found := d.serverIn(s.container, s.hosts...)
 			servers = append(servers, found)
@@ -153,6 +166,7 @@ func (d *Draft) addProject(ctx context.Context, p *project) error {
 		d.referToUnsetVars(p, s, serviceOf[s])
 		d.checkStore(p.Project, serviceOf[s], s)
 	}
+	d.noteJetStreamOff()
 	p.separateUntested(d.servers(), unlinked)
 	if d.App == "" { // the user has not named the application with --app
 		d.addApplications(p)
@@ -165,21 +179,21 @@ func (d *Draft) addProject(ctx context.Context, p *project) error {
 
 // newService applies a service's Compose settings on top of its image. As in Docker, overriding the entrypoint
 // also discards the image's command.
-func newService(p *types.Project, spec types.ServiceConfig, image stage) service {
+func newService(p *types.Project, spec types.ServiceConfig, image serviceImage) service {
+	s := service{spec: spec, fromImage: image, hosts: []string{spec.Name, spec.ContainerName, spec.Hostname}}
 	if spec.Entrypoint != nil {
-		image.entrypoint = spec.Entrypoint
-		image.command = nil
+		image.Entrypoint = spec.Entrypoint
+		image.Command = nil
 	}
 	if spec.Command != nil {
-		image.command = spec.Command
+		image.Command = spec.Command
 	}
-	s := service{container: image.container, spec: spec, hosts: []string{spec.Name, spec.ContainerName, spec.Hostname}}
-	s.name = spec.Name
-	s.buildInputs = image.buildInputs
-	s.exposedPorts = image.exposedPorts
-	s.workdir = cmp.Or(spec.WorkingDir, s.workdir)
-	s.command = slices.Concat(image.entrypoint, image.command)
-	s.mounts = append(s.mounts, mountsOf(p, spec)...)
+	s.container = container{
+		name: spec.Name, image: image.name, workdir: cmp.Or(spec.WorkingDir, image.WorkingDir),
+		command: slices.Concat(image.Entrypoint, image.Command), env: map[string]string{}, mounts: mountsOf(p, spec),
+		files: image.files, imageEnv: image.Env, imageErr: image.err,
+	}
+	maps.Copy(s.env, image.Env)
 	maps.Copy(s.env, spec.Environment.ToMapping())
 	for _, network := range spec.Networks {
 		if network != nil {
@@ -189,22 +203,26 @@ func newService(p *types.Project, spec types.ServiceConfig, image stage) service
 	return s
 }
 
-// mountsOf returns a service's bind mounts, configs and secrets. Shorter targets come first, so that a nested
+// mountsOf returns a service's volumes, configs and secrets. Shorter targets come first, so that a nested
 // mount takes precedence over its parent.
 func mountsOf(p *types.Project, spec types.ServiceConfig) (mounts []mount) {
 	for _, v := range spec.Volumes {
 		if v.Type == types.VolumeTypeBind {
 			mounts = append(mounts, mount{target: v.Target, source: v.Source})
+		} else if v.Source != "" { // an anonymous volume starts with the image's files
+			mounts = append(mounts, mount{target: v.Target, opaque: true})
 		}
 	}
+	if len(spec.VolumesFrom) > 0 { // those volumes may be anywhere
+		mounts = append(mounts, mount{target: "/", opaque: true})
+	}
 	add := func(dir string, ref types.FileReferenceConfig, file types.FileObjectConfig) {
-		if !file.External {
-			mounts = append(mounts, mount{
-				target:  container{workdir: dir}.abs(cmp.Or(ref.Target, ref.Source)),
-				source:  file.File,
-				content: cmp.Or(file.Content, p.Environment[file.Environment]),
-			})
-		}
+		mounts = append(mounts, mount{
+			target:  container{workdir: dir}.abs(cmp.Or(ref.Target, ref.Source)),
+			source:  file.File,
+			content: cmp.Or(file.Content, p.Environment[file.Environment]),
+			opaque:  bool(file.External),
+		})
 	}
 	for _, ref := range spec.Configs {
 		add("/", types.FileReferenceConfig(ref), types.FileObjectConfig(p.Configs[ref.Source]))

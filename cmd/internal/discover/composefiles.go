@@ -82,7 +82,7 @@ func (d *Draft) readCandidate(ctx context.Context, doc document) candidate {
 	if doc.isDefault() {
 		path = filepath.Dir(path) // so that Compose also applies the override file or COMPOSE_FILE
 	}
-	p, err := d.code.readProject(ctx, doc, []string{path}, nil) // no profiles yet
+	p, err := d.projects.readProject(ctx, doc, []string{path}, nil) // no profiles yet
 	if err == nil {
 		p = p.withProfiles(ctx)
 	}
@@ -225,7 +225,7 @@ func (p *project) withOverlay(ctx context.Context, c candidate) *project {
 	if isBase := sameDir && (c.isDefault() || p.lacksBaseFile()); isBase {
 		paths = append([]string{c.path}, p.ComposeFiles...) // later files override earlier ones
 	}
-	combined, err := p.codeIndex.readProject(ctx, p.doc, paths, p.profiles)
+	combined, err := p.readProject(ctx, p.doc, paths, p.profiles)
 	if err != nil || combined.lacksBaseFile() {
 		return p
 	}
@@ -317,7 +317,7 @@ func (p *project) withProfile(ctx context.Context, profile string) *project {
 		return p
 	}
 	profiles := slices.Sorted(slices.Values(append(slices.Clip(p.profiles), profile)))
-	next, err := p.codeIndex.readProject(ctx, p.doc, p.paths, profiles)
+	next, err := p.readProject(ctx, p.doc, p.paths, profiles)
 	if err != nil {
 		return p
 	}

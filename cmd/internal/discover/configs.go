@@ -39,6 +39,7 @@ func (d *Draft) addConfigs(docs []document) {
 		c.growTo(c.size())
 	}
 	d.addSites("" /* no prefix for the notes */, sites) // keeps the largest site, and the leaf and gateway sites
+	d.noteJetStreamOff()
 	for _, c := range d.sites {
 		if len(c.servers) > filesIn[c] {
 			d.note(Guessed, "%s for %s, based on its routes; set 'size' to change that",

@@ -3,6 +3,7 @@ package discover
 import (
 	"cmp"
 	"errors"
+	"fmt"
 	"io/fs"
 	"maps"
 	"path"
@@ -11,10 +12,10 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/mattn/go-shellwords"
 	"golang.org/x/mod/semver"
 
 	"github.com/unibus/unibus/sut/base/spelling"
+	"github.com/unibus/unibus/sut/cluster/natsconf"
 	"github.com/unibus/unibus/sut/cluster/program"
 )
 
@@ -30,13 +31,17 @@ const (
 	// oldestRelease is the oldest nats-server release that the harness supports.
 	oldestRelease = "v2.9.0"
 	extraArgs     = "NATS_EXTRA_ARGS" // additional flags in Bitnami's image
+
+	// The configurations that the official images read by default. scratchConfig is relative to the working directory.
+	alpineConfig  = "/etc/nats/nats-server.conf"
+	scratchConfig = "nats-server.conf"
 )
 
 var (
 	serverImage = regexp.MustCompile(`(?:^|/)nats(?:-server)?(?::([\w.-]*))?(?:@.*)?$`)
 	versionTag  = regexp.MustCompile(`^v?(\d+\.\d+)(\.\d+(?:-(?:RC|preview)\.\d+)?)?`)
 	// imageConfigs are where the official images and Bitnami's have their configuration.
-	imageConfigs = []string{"/etc/nats/nats-server.conf", "/nats-server.conf", "/bitnami/nats/conf/nats-server.conf",
+	imageConfigs = []string{alpineConfig, "/" + scratchConfig, "/bitnami/nats/conf/nats-server.conf",
 		"/opt/bitnami/nats/conf/nats-server.conf"}
 	// placementFlags set a server's addresses and name. They are dropped because the test assigns its own.
 	placementFlags = strings.Fields(`a addr net ms https_port n name server_name
@@ -50,14 +55,18 @@ type container struct {
 	env                  map[string]string
 	mounts               []mount        // later mounts shadow earlier ones
 	unsetVars            unsetVariables // the variables that have no value yet
-	// opaqueSteps holds the text of the image's build steps whose result is unknown; see imagefiles.go.
-	opaqueSteps []string
+
+	files    *imageFiles       // the files below the mounts; nil unless the image was read
+	imageEnv map[string]string // the part of env that the image sets
+	imageErr error             // why the image was not read; nil for a stock image
 }
 
 // mount is a file or directory at target in a container. It is backed by the path source on this machine or, if
-// source is empty, by inline content.
+// source is empty, by inline content. A file from an image has no target.
 type mount struct {
 	target, source, content string
+	// opaque marks a mount whose content exists only at run time, such as a named volume. It has only a target.
+	opaque bool
 }
 
 // abs resolves a path against the container's working directory.
@@ -72,14 +81,17 @@ func (c container) abs(name string) string {
 func (c container) lookupFile(name string) (mount, bool) {
 	for _, m := range slices.Backward(c.mounts) {
 		below := relativeTo(m.target, c.abs(name))
-		if m.source == "" && below == "." {
+		switch source := filepath.Join(m.source, below); {
+		case !filepath.IsLocal(below):
+		case m.opaque:
+			return mount{}, false
+		case m.source == "" && below == ".":
 			return m, true
-		}
-		if source := filepath.Join(m.source, below); m.source != "" && filepath.IsLocal(below) && isFile(source) {
-			return mount{source: source}, true
+		case m.source != "": // it hides the image's files, even if it lacks this one
+			return mount{source: source}, isFile(source)
 		}
 	}
-	return mount{}, false
+	return c.files.lookup(c.abs(name))
 }
 
 // expectedFile is like [container.lookupFile], but for a missing file under a mount it returns the path at which the
@@ -92,6 +104,9 @@ func (c container) expectedFile(name string) (mount, bool) {
 		return m, ok
 	}
 	for _, m := range slices.Backward(c.mounts) {
+		if m.opaque && isBelow(m.target, c.abs(name)) {
+			break
+		}
 		if m.source != "" && !isFile(m.source) && isBelow(m.target, c.abs(name)) {
 			return mount{source: filepath.Join(m.source, relativeTo(m.target, c.abs(name)))}, true
 		}
@@ -100,62 +115,38 @@ func (c container) expectedFile(name string) (mount, bool) {
 }
 
 func (c container) isServer() bool {
-	return serverImage.MatchString(c.image) || len(c.command) > 0 && path.Base(c.command[0]) == "nats-server"
-}
-
-// shellScript returns SCRIPT from a command such as 'sh -c SCRIPT', or "" for any other command.
-func shellScript(command []string) string {
-	if len(command) < 3 || !strings.HasSuffix(command[0], "sh") || !strings.HasSuffix(command[1], "c") {
-		return ""
-	}
-	return command[2]
-}
-
-// serverCall matches a shell line that starts nats-server, and captures its arguments.
-var serverCall = regexp.MustCompile(`(?m)(?:^|[\s/;&])nats-server(?:[ \t]+(.*))?$`)
-
-// serverArgs returns the arguments that nats-server receives in c. It strips the entrypoint and any wrappers,
-// and extracts the arguments from a shell script if there is one.
-func (d *Draft) serverArgs(c container) []string {
-	parser := shellwords.Parser{ParseEnv: true, Getenv: c.expandVariable}
-	// Flags shape the experiment, so unset variables in them get assumed values now.
-	words := c.substituteAssumed(c.command)
-	line := cmp.Or(c.unsetVars.envWithRefs[extraArgs], c.env[extraArgs])
-	if call := serverCall.FindStringSubmatch(strings.ReplaceAll(shellScript(c.command), "\\\n", " ")); call != nil {
-		d.note(Guessed, "the flags of %s, from its shell script; the rest of the script is not run", c.name)
-		words, line = nil, call[1]
-	}
-	// Drop the words before the first flag: the program and its wrappers.
-	for ; len(words) > 0 && !strings.HasPrefix(words[0], "-"); words = words[1:] {
-		if name := path.Base(words[0]); name != "nats-server" && name != "docker-entrypoint.sh" {
-			d.note(LeftOut, "the wrapper command %s of %s: the test starts nats-server directly", c.command[0], c.name)
-		}
-		if shellScript(words) != "" {
-			return nil // what follows belongs to a shell, not to nats-server
-		}
-	}
-	more, err := parser.Parse(line)
-	if err != nil {
-		d.note(ToDo, "copy the nats-server flags of %s to 'cluster.args'; they could not be parsed: %v", c.name, err)
-	}
-	return slices.Concat(words, c.substituteAssumed(more))
+	return serverImage.MatchString(c.image) || startsServer(c.command)
 }
 
 // serverIn returns the server that runs in c and is reachable at hosts. Flags that the test controls are
 // removed from the server's arguments, and recorded in its fields where they matter.
 func (d *Draft) serverIn(c container, hosts ...string) *server {
-	s := &server{name: c.name, hosts: hosts, args: d.serverArgs(c), env: maps.Clone(c.env)}
-	s.release = d.releaseOf(c.image)
-	config := d.configPath(c, s.cutFlag("c", "config")) // cutFlag removes the flag from s.args, and returns its value
+	command := d.serverCommandOf(c)
+	s := &server{name: c.name, hosts: hosts, args: command.args, env: maps.Clone(c.env)}
+	if command.release != "" {
+		s.release = d.supportedRelease(command.release)
+	} else {
+		s.release = d.releaseOf(c.image)
+	}
+	fromFlag := s.cutFlag("c", "config") // cutFlag removes the flag from s.args, and returns its value
 	d.cutPlacementFlags(s)
 	s.args = withoutEmpty(s.args)
-	if config != "" {
-		d.findConfig(s, c, c.abs(config))
+	switch {
+	case c.imageErr != nil:
+		d.askForConfig(s, fmt.Sprintf("its image cannot be read: %v", c.imageErr))
+	case command.unknown != "":
+		d.askForConfig(s, command.unknown)
+	default:
+		if config := d.configPath(c, fromFlag); config != "" {
+			d.findConfig(s, c, c.abs(config))
+		}
 	}
-	if !s.configUnreadable { // otherwise the report already asks for the file
-		d.noteOpaqueSteps(c, config)
+	s.configUnreadable = s.config != "" && s.parsed.Settings == nil
+	if s.configUnreadable {
+		d.note(Guessed, "one cluster and the usual ports for servers whose configuration cannot be read")
+		d.provisional = true // the next 'chaos init' may replace this draft
 	}
-	d.dropUnusedVariables(s)
+	d.dropUnusedVariables(s, c.imageEnv)
 	// Flags take precedence over the configuration file, which s.configValue reads.
 	s.port = cmp.Or(s.port, s.configValue("port"), portOf(s.configValue("listen")))
 	s.monitorPort = cmp.Or(s.monitorPort, s.configValue("http_port"), s.configValue("monitor_port"),
@@ -170,17 +161,28 @@ func (d *Draft) configPath(c container, fromFlag string) string {
 	if fromFlag != "" {
 		return fromFlag
 	}
+	isBitnami := strings.Contains(c.image, "bitnami")
+	runsStockCommand := len(c.command) == 0 && c.files == nil
+	config := ""
+	if runsStockCommand && !isBitnami {
+		config = c.abs(scratchConfig)
+		if isAlpine(c.image) {
+			config = alpineConfig
+		}
+	}
 	for _, name := range imageConfigs {
-		if _, mounted := c.lookupFile(name); !mounted {
+		m, found := c.lookupFile(name)
+		isStockFile := c.files != nil && m.source == "" && m.target == ""
+		if !found || isStockFile {
 			continue
 		}
-		if len(c.command) == 0 && c.readsConfig(name) {
+		if name == config || runsStockCommand && isBitnami && strings.Contains(name, "/bitnami/") {
 			return name
 		}
 		d.note(LeftOut, "%s of %s: its image and command do not read that path, so the server ignores it in "+
 			"production too; add '-c %[1]s'", name, c.name)
 	}
-	return ""
+	return config
 }
 
 // cutPlacementFlags removes the flags for names, addresses, routes and the store from s.args, because the test assigns
@@ -204,8 +206,12 @@ func (d *Draft) cutPlacementFlags(s *server) {
 // certificateOf returns the local paths of the server's TLS files. s is a copy, so the server keeps its TLS flags.
 func (d *Draft) certificateOf(s server, c container) certificate {
 	file := func(flag, key string) string {
-		if m, _ := c.expectedFile(cmp.Or(s.cutFlag(flag), s.configValue("tls", key))); m.source != "" {
+		name := cmp.Or(s.cutFlag(flag), s.configValue("tls", key))
+		switch m, ok := c.expectedFile(name); {
+		case m.source != "":
 			return d.rel(m.source)
+		case ok && c.files != nil && m.target == "": // only the image has the file
+			return d.rel(d.supportDir.writeSecret(c.name+c.abs(name), m.content))
 		}
 		return ""
 	}
@@ -216,36 +222,38 @@ func (d *Draft) certificateOf(s server, c container) certificate {
 
 func portOf(address string) string { return address[strings.LastIndex(address, ":")+1:] }
 
-// readsConfig reports whether the image's default command reads name, which is one of [imageConfigs].
-func (c container) readsConfig(name string) bool {
-	switch {
-	case strings.Contains(c.image, "bitnami"):
-		return strings.Contains(name, "/bitnami/")
-	case strings.Contains(c.image, "alpine"):
-		return name == "/etc/nats/nats-server.conf"
+// findConfig sets s.config to the local counterpart of the container path config. It does so even if the file
+// is missing, so that the experiment cannot run without it. A stock image's default configuration is ignored.
+func (d *Draft) findConfig(s *server, c container, config string) {
+	_, found := c.expectedFile(config)
+	if found {
+		d.readMounted(s, c, config)
 	}
-	return name == "/nats-server.conf"
+	inVolume := slices.ContainsFunc(c.mounts, func(m mount) bool { return m.opaque && isBelow(m.target, config) })
+	mayBeStockFile := slices.Contains(imageConfigs, config) && (c.files == nil || c.files.lacksStockFiles)
+	switch {
+	case c.files != nil && c.files.err != nil:
+		d.askForConfig(s, fmt.Sprintf("its image cannot be read: %v", c.files.err))
+	case found:
+	case inVolume:
+		d.askForConfig(s, config+" is in a volume or another mount that exists only at run time")
+	case !mayBeStockFile:
+		d.askForConfig(s, config+" is neither in its image nor mounted")
+	}
 }
 
-// findConfig sets s.config to the local counterpart of the container path config. It does so even if the file
-// is missing, so that the experiment cannot run without it. An image's unmodified default configuration is
-// ignored.
-func (d *Draft) findConfig(s *server, c container, config string) {
-	switch _, ok := c.expectedFile(config); {
-	case ok:
-		d.readMounted(s, c, config)
-	case !slices.Contains(imageConfigs, config):
-		s.config = strings.TrimSuffix(d.path, filepath.Ext(d.path)) + "." + path.Base(c.name) + ".conf"
-		if err := s.parse(); err != nil && !isFile(s.config) {
-			d.noteMissingInput("%s is only in the container of %s: copy it to %s", config, c.name, s.config)
-			d.unloadable = true // the experiment cannot be loaded until then
-		}
+// askForConfig handles a server whose configuration cannot be known. It names a file that the user must write, so a
+// run refuses the experiment until that file exists.
+func (d *Draft) askForConfig(s *server, reason string) {
+	s.config = strings.TrimSuffix(d.path, filepath.Ext(d.path)) + "." + path.Base(s.name) + ".conf"
+	s.parsed = natsconf.Parsed{}
+	if err := s.parse(); err == nil || isFile(s.config) {
+		d.note(Guessed, "%s has the configuration in %s, because %s", s.name, s.config, reason)
+		return
 	}
-	s.configUnreadable = s.config != "" && s.parsed.Settings == nil
-	if s.configUnreadable {
-		d.note(Guessed, "one cluster and the usual ports for servers whose configuration cannot be read")
-		d.provisional = true // the next 'chaos init' may replace this draft
-	}
+	d.noteMissingInput("the configuration of %s is unknown, because %s. Unless you can fix that, write the server's "+
+		"configuration to %s; 'chaos run' refuses to start without it", s.name, reason, s.config)
+	d.unloadable = true // the experiment cannot be loaded until then
 }
 
 // readMounted reads the configuration that the container sees at the path config. It sets s.config to the user's own
@@ -254,14 +262,18 @@ func (d *Draft) findConfig(s *server, c container, config string) {
 // "include users.conf" means ./made/u in the container, but ./users.conf here.
 func (d *Draft) readMounted(s *server, c container, config string) {
 	m, _ := c.expectedFile(config)
-	if m.source == "" { // inline content
+	if m.source == "" { // inline content, or a file that only the image has
+		if m.target == "" {
+			d.note(LeftOut, "later changes to the image of %s: the test reads a copy of its %s in %s", c.name, config,
+				d.supportDir.dir)
+		}
 		d.recreateMounts(s, c, config)
 		return
 	}
 	// mountedFromElsewhere reports whether the container sees another file at the place of a local include.
 	mountedFromElsewhere := func(file string) bool {
 		inside, ok := c.expectedFile(path.Join(path.Dir(config), relativeTo(filepath.Dir(m.source), file)))
-		return ok && inside.source != file
+		return ok && inside.source != file || !ok && c.files != nil // the build may have left the file out
 	}
 	s.config = m.source
 	switch missing, isMissing := errors.AsType[*fs.PathError](s.parse()); {
@@ -299,8 +311,8 @@ func (d *Draft) recreateMounts(s *server, c container, config string) {
 }
 
 // dropUnusedVariables removes from s.env the variables that neither the configuration nor another variable
-// refers to.
-func (d *Draft) dropUnusedVariables(s *server) {
+// refers to. imageEnv holds the variables that the image sets, such as PATH, which are dropped without a note.
+func (d *Draft) dropUnusedVariables(s *server, imageEnv map[string]string) {
 	texts := slices.Collect(maps.Values(s.env))
 	for _, file := range append(s.parsed.Includes, s.config) {
 		text, _ := spelling.ReadFile(file, maxFileBytes) // an unreadable file uses no variables
@@ -310,8 +322,10 @@ func (d *Draft) dropUnusedVariables(s *server) {
 	all := strings.Join(texts, "\n")
 	for _, name := range slices.Sorted(maps.Keys(s.env)) {
 		if !strings.Contains(all, "$"+name) {
+			if value, inImage := imageEnv[name]; !inImage || value != s.env[name] {
+				unused = append(unused, name)
+			}
 			delete(s.env, name)
-			unused = append(unused, name)
 		}
 	}
 	// Two are not worth a note: POD_NAME is routine in Kubernetes, and extraArgs has become flags.

@@ -10,8 +10,8 @@ import (
 
 func TestDiscardRemovesOnlyItsOwnFile(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "chaos.yaml")
-	first, _ := discover.New(path)
-	second, _ := discover.New(path)
+	first, _ := discover.New(path, fakeDocker{})
+	second, _ := discover.New(path, fakeDocker{})
 	if _, err := first.Write(); err != nil {
 		t.Fatal(err)
 	}

@@ -15,6 +15,8 @@
 //
 //   - The user's files are only read. An existing experiment is replaced only if it is provisional and
 //     unedited.
+//   - A server's configuration is never guessed. If it cannot be known, the experiment names a file that the user must
+//     write, and a run refuses the experiment until then.
 //   - Values that look like secrets are written to the experiment as references to variables (see secrets.go).
 //
 // # Terms
@@ -101,7 +103,7 @@ type Draft struct {
 	restarts    restartPolicies // policies of the discovered clients, which App inherits
 	credentials []string        // paths of .creds files
 	notes       []Note
-	code        codeIndex
+	projects    projectReader
 
 	provisional   bool   // the sources lack something, so the next draft may replace this one
 	missingInputs []Note // what the user must add to the sources
@@ -109,8 +111,9 @@ type Draft struct {
 }
 
 // New starts a draft of the experiment at path. If the file exists, New removes it if it is provisional and
-// unedited, and fails otherwise. The caller must finish with [Draft.Write] or [Draft.Discard].
-func New(path string) (*Draft, error) {
+// unedited, and fails otherwise. The caller must finish with [Draft.Write] or [Draft.Discard]. The
+// draft uses docker to read the images of Compose services.
+func New(path string, docker Docker) (*Draft, error) {
 	if exists(path) {
 		if err := removeProvisional(path); err != nil {
 			return nil, err
@@ -118,7 +121,10 @@ func New(path string) (*Draft, error) {
 	}
 	path, err := filepath.Abs(path)
 	return &Draft{path: path, supportDir: newSupportDir(path),
-		code:    codeIndex{root: filepath.Dir(path), byPath: map[string]codeEvidence{}},
+		projects: projectReader{
+			codeIndex: codeIndex{root: filepath.Dir(path), byPath: map[string]codeEvidence{}},
+			images:    &imageCache{docker: docker, known: map[string]serviceImage{}},
+		},
 		secrets: secrets{values: map[string]string{}, unsetVarsByFile: map[string][]string{}}}, err
 }
 

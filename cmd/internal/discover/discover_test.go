@@ -71,7 +71,7 @@ func TestFolders(t *testing.T) {
 
 func newDraft(t *testing.T) *discover.Draft {
 	t.Chdir(t.TempDir())
-	d := must(discover.New("chaos.yaml"))
+	d := must(discover.New("chaos.yaml", fakeDocker{}))
 	d.Server = "v2.14.3"
 	d.Releases = func() ([]string, error) { return []string{"v2.10.1", "v2.10.29", "v2.11.0"}, nil }
 	return d
@@ -209,7 +209,6 @@ func TestValuesThatMultiplyAreRefused(t *testing.T) {
 		nats + "  a: {env_file: a.env}\n-- a.env --\n" + env:                          "a.env: its variables",
 		nats + "include: [d/a.yml]\n-- d/a.yml --\n-- d/.env --\n" + env:              "d/.env: its variables",
 		nats + "x-a: $A$A$A$A$A$A$A$A$A\n-- .env --\nA=" + strings.Repeat("x", 1<<19): "compose.yaml: its variables",
-		nats + "  a: {build: .}\n-- Dockerfile --\n" + grow("ENV A=x$A$A$A$A$A$A", 9): "Dockerfile: variables",
 		nats + "  a: {build: .}\n-- Dockerfile --\n" + grow("#", 3<<20):               "Dockerfile: larger",
 
 		nats + "include: [d/a.yml]\n-- d/a.yml --\ninclude: [b.yml]\n-- d/b.yml --\n" + grow("#", 3<<20): "d/b.yml: larger",

@@ -16,9 +16,8 @@ import (
 )
 
 // 'chaos init' drafts an experiment file for the user's application, that is, their NATS clients. This file suggests
-// the experiment's 'drive' key, which sends work to the application, and its 'verify' key, which lists the work that
-// arrived. The suggestions come from heuristic text searches, and only the user knows what a valid request is, so both
-// are written as YAML comments.
+// the experiment's 'drive' key, which sends work to the application. The suggestion comes from heuristic text searches,
+// and only the user knows what a valid request is, so it is written as a YAML comment.
 
 // workTarget describes how a service or program might be given work, based on a text search of its code.
 type workTarget struct {
@@ -79,7 +78,7 @@ func (p *project) workTargetOf(s service) workTarget {
 			found.publishedPort = cmp.Or(found.publishedPort, fmt.Sprint(port.Target))
 		}
 	}
-	for _, text := range slices.Concat([]string(s.spec.Expose), s.exposedPorts) {
+	for _, text := range slices.Concat([]string(s.spec.Expose), s.fromImage.hints.exposedPorts) {
 		port, err := strconv.ParseUint(strings.TrimSuffix(text, "/tcp"), 10, 16)
 		if err == nil && !slices.Contains(notHTTP, uint32(port)) {
 			found.exposedPort = cmp.Or(found.exposedPort, fmt.Sprint(port))
@@ -205,26 +204,4 @@ func (d *Draft) suggestDriver(s workTarget, selfDriven bool) string {
 		d.note(ToDo, "give the application work, unless it generates its own traffic: uncomment and fill in 'drive'")
 	}
 	return fmt.Sprintf(draft, "publish", cmp.Or(s.subject, "SUBJECT"))
-}
-
-// queries pairs database image patterns with a command template that prints one ID per line.
-var queries = []struct{ image, command string }{
-	{"postgres|postgis|timescale|pgvector", `psql -U ${POSTGRES_USER:-postgres} $POSTGRES_DB -Atc "select id from TABLE"`},
-	{"mysql", `MYSQL_PWD=$MYSQL_ROOT_PASSWORD mysql $MYSQL_DATABASE -Ne "select id from TABLE"`},
-	{"mongo", `mongosh DATABASE --quiet --eval "db.COLLECTION.find().forEach(d => print(d.id))"`},
-	{"redis", `redis-cli --scan`},
-}
-
-// suggestVerifyKey suggests 'verify' for the first kind of database in queries that the project runs.
-func suggestVerifyKey(services []service) string {
-	const draft = "\n# 'verify' is a command that prints the IDs that the application has stored, one per line.\n" +
-		"# The test passes only if the ID of each successful request appears exactly once.\n# verify: "
-	for _, q := range queries {
-		for _, s := range services {
-			if regexp.MustCompile(q.image).MatchString(s.image) {
-				return fmt.Sprintf(draft+"{in: %q, run: '%s'}", s.name, q.command)
-			}
-		}
-	}
-	return draft + "{run: ./list-ids.sh}"
 }

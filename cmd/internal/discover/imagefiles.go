@@ -1,51 +1,75 @@
 package discover
 
 import (
+	"bytes"
+	"errors"
+	"io/fs"
+	"os"
 	"path"
+	"path/filepath"
 	"slices"
-	"strings"
+
+	"github.com/unibus/unibus/sut/base/spelling"
 )
 
-// This file warns when a Dockerfile may create or change a server's configuration in a way that 'chaos init' cannot
-// follow: with RUN, or with a copy from another stage, a URL or an archive. The experiment would then test the default
-// settings, or an outdated copy, and nobody would notice.
-//
-// Only building the image would show what such a step does. "RUN sed -i ... nats.conf" changes the file, whereas
-// "RUN chown nats nats.conf" does not. So any step that mentions the file or its folder causes a note, and the note
-// does not keep the experiment from running.
-
-// addOpaqueCopy records a COPY or ADD whose sources cannot be read on this machine.
-func (s *stage) addOpaqueCopy(sources []string, target string) {
-	s.opaqueSteps = append(s.opaqueSteps, strings.Join(sources, " ")+" "+s.abs(target))
+// imageFiles gives access to the files in a server's image.
+type imageFiles struct {
+	read         func(name string, limit int64) ([]byte, error)
+	buildContext string // "" for a prebuilt image
+	// lacksStockFiles is set if the image was built without the official base image; see [withEmptyBase].
+	lacksStockFiles bool
+	err             error // the first failure of lookup, other than a missing file
 }
 
-// addHeredocCopy records a here-document that COPY or ADD writes to target, which is a folder or the file's name.
-func (s *stage) addHeredocCopy(doc heredoc, target string) {
-	for _, name := range []string{target, path.Join(target, doc.name)} {
-		s.mounts = append(s.mounts, mount{target: s.abs(name), content: doc.body})
+// lookup returns the file at the absolute path name. If the file is an unchanged copy of a file in the build context,
+// the result refers to the original, so that the experiment follows the user's later edits. f may be nil.
+func (f *imageFiles) lookup(name string) (mount, bool) {
+	if f == nil {
+		return mount{}, false
 	}
-	// Docker expands variables and escapes in an unquoted here-document, and the base image's variables are unknown.
-	if !doc.quoted && strings.ContainsAny(doc.body, `$\`) {
-		s.addOpaqueCopy([]string{doc.name}, target)
+	content, err := f.read(name, maxFileBytes)
+	if err != nil {
+		if f.err == nil && !errors.Is(err, fs.ErrNotExist) {
+			f.err = err
+		}
+		return mount{}, false
 	}
+	if source := f.originalOf(name, content); source != "" {
+		return mount{source: source}, true
+	}
+	return mount{content: string(content)}, true
 }
 
-// noteOpaqueSteps adds a note if the build of c's image may write the server's configuration. config is the path in c
-// that the server's flags or mounts give, or "" if they give none.
-func (d *Draft) noteOpaqueSteps(c container, config string) {
-	if config == "" && len(c.command) > 0 { // this command reads no configuration
-		return
+// originalOf returns the file in the build context that has the given content, or "" if there is none. If several
+// files have it, only one of them may have the base name of name, or the original is unknown.
+func (f *imageFiles) originalOf(name string, content []byte) string {
+	if f.buildContext == "" || len(content) == 0 {
+		return ""
 	}
-	if config == "" {
-		config = imageConfigs[slices.IndexFunc(imageConfigs, c.readsConfig)]
+	files, _ := filesBelow(f.buildContext, maxDepth) // without the original, the experiment gets a copy
+	files = slices.DeleteFunc(files, func(file string) bool { return !hasContent(file, content) })
+	if len(files) > 1 {
+		files = slices.DeleteFunc(files, func(file string) bool { return filepath.Base(file) != path.Base(name) })
 	}
-	config = c.abs(config)
-	folder, name := path.Dir(config), path.Base(config)
-	mentionsConfig := func(step string) bool {
-		return strings.Contains(step, name) || folder != "/" && strings.Contains(step, folder)
+	if len(files) != 1 {
+		return ""
 	}
-	if slices.ContainsFunc(c.opaqueSteps, mentionsConfig) {
-		d.note(Guessed, "the build of %s leaves %s as it is, although a step of the Dockerfile mentions that file or "+
-			"its folder; otherwise, copy the file out of the image and name it in 'cluster.config'", c.name, config)
+	return files[0]
+}
+
+func hasContent(file string, content []byte) bool {
+	if info, err := os.Stat(file); err != nil || info.Size() != int64(len(content)) {
+		return false
 	}
+	text, err := os.ReadFile(file)
+	return err == nil && bytes.Equal(text, content)
+}
+
+// text returns the content of a file that [container.lookupFile] has found, or "" if it cannot be read.
+func (m mount) text() string {
+	if m.source == "" {
+		return m.content
+	}
+	text, _ := spelling.ReadFile(m.source, maxFileBytes)
+	return string(text)
 }

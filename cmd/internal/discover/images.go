@@ -10,8 +10,6 @@ import (
 	"strings"
 
 	"github.com/compose-spec/compose-go/v2/types"
-
-	"github.com/unibus/unibus/sut/base/spelling"
 )
 
 // This file helps 'chaos init' with Compose services that run a prebuilt image, which nothing links to the source code
@@ -44,25 +42,12 @@ func (p *project) readClientCode() (c clientCode) {
 		for dir := file; dir != p.codeRoot(); {
 			dir = filepath.Dir(dir)
 			c.names = append(c.names, filepath.Base(dir))
-			c.ports = append(c.ports, exposedBy(filepath.Join(dir, "Dockerfile"))...)
+			// An unreadable Dockerfile exposes nothing.
+			hints, _ := readBuildHints(&types.BuildConfig{Context: dir, Dockerfile: "Dockerfile"})
+			c.ports = append(c.ports, hints.exposedPorts...)
 		}
 	}
 	return c
-}
-
-// exposedBy returns the ports that a Dockerfile exposes. It includes every stage, because any of them may have been the
-// target of a prebuilt image.
-func exposedBy(file string) (ports []string) {
-	if !isFile(file) {
-		return nil
-	}
-	text, _ := spelling.ReadFile(file, maxFileBytes) // an unreadable file exposes nothing
-	for _, in := range readInstructions(string(text)) {
-		if in.verb == "EXPOSE" {
-			ports = append(ports, tcpPorts(in.operands())...)
-		}
-	}
-	return ports
 }
 
 // mayBeInImageOf reports whether a service's prebuilt image may contain the client code.

@@ -45,6 +45,7 @@ type pod struct {
 type podContainer struct {
 	Image         string
 	Command, Args []string
+	WorkingDir    string `yaml:"workingDir"`
 	Env           []struct {
 		Name, Value string
 		ValueFrom   *struct {
@@ -110,6 +111,7 @@ func (d *Draft) addManifests(docs []document) {
 	}
 	if len(servers) > 0 {
 		d.addSites(serverFile+": ", groupSites(servers, sameCluster))
+		d.noteJetStreamOff()
 		d.restarts = all.clientPolicies(d.servers()) // the restart policies of the servers' clients
 	}
 }
@@ -162,6 +164,7 @@ func (all manifests) data(preferredFile string, configMap, secret dataRef) (data
 func (all manifests) container(r resource, index int, podName string) container {
 	spec := r.Spec.Template.Spec.Containers[index]
 	c := container{name: r.Metadata.Name, image: spec.Image, env: map[string]string{}, mounts: all.mounts(r, spec)}
+	c.workdir = spec.WorkingDir
 	for _, from := range spec.EnvFrom {
 		maps.Copy(c.env, all.data(r.file, from.ConfigMap, from.Secret))
 	}
@@ -181,7 +184,7 @@ func (all manifests) container(r resource, index int, podName string) container 
 	return c
 }
 
-// mounts returns the files that c receives from ConfigMap and Secret volumes.
+// mounts returns the files that c receives from ConfigMap and Secret volumes, and its other volumes.
 func (all manifests) mounts(r resource, c podContainer) (mounts []mount) {
 	volumes := map[string]map[string]string{}
 	for _, v := range r.Spec.Template.Spec.Volumes {
@@ -194,6 +197,9 @@ func (all manifests) mounts(r resource, c podContainer) (mounts []mount) {
 		volumes[v.Name] = files
 	}
 	for _, m := range c.VolumeMounts {
+		if len(volumes[m.Name]) == 0 { // put it first, so that the known files below it take precedence
+			mounts = slices.Insert(mounts, 0, mount{target: m.MountPath, opaque: true})
+		}
 		for name, content := range volumes[m.Name] {
 			if m.SubPath == "" || m.SubPath == name {
 				// With a subPath, MountPath is the file itself, and the slice of name is empty.
@@ -204,13 +210,16 @@ func (all manifests) mounts(r resource, c podContainer) (mounts []mount) {
 	return mounts
 }
 
+// maxPodValue limits the length of a substituted value, because nested references can grow exponentially.
+const maxPodValue = 1 << 16
+
 var podVariable = regexp.MustCompile(`\$\(\w+\)`)
 
 // expandPodVariables expands $(NAME) references. It leaves a reference unchanged if the variable is unknown or
 // its value is oversized.
 func expandPodVariables(text string, env map[string]string) string {
 	return podVariable.ReplaceAllStringFunc(text, func(ref string) string {
-		if value, ok := env[ref[2:len(ref)-1]]; ok && len(value) <= maxLine {
+		if value, ok := env[ref[2:len(ref)-1]]; ok && len(value) <= maxPodValue {
 			return value
 		}
 		return ref

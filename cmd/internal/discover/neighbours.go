@@ -30,7 +30,7 @@ func (d *Draft) withNeighbours(ctx context.Context, p *project, candidates []can
 		}
 		// Try the inclusion, and keep it only if the merged project loads and has gained a client of the servers.
 		write(append(slices.Clip(joined), doc))
-		if next, err := d.code.readProject(ctx, p.doc, paths, p.profiles); err == nil && len(next.newClients(p)) > 0 {
+		if next, err := p.readProject(ctx, p.doc, paths, p.profiles); err == nil && len(next.newClients(p)) > 0 {
 			p = next
 			joined = append(joined, doc)
 		}

@@ -129,13 +129,8 @@ func (d *Draft) objectsSection() (section objectsSection) {
 		for _, o := range f.streams() {
 			streams = append(streams, o.Stream)
 		}
-		f.Replicas = d.replicaCap(f)
-		if f.Replicas > 0 {
-			d.note(Guessed, "%s for the streams of %s: the cluster is too small for more",
-				plural(f.Replicas, "replica"), f.File)
-		}
 		if len(f.streams()) > 0 {
-			section.Streams = append(section.Streams, f)
+			section.Streams = append(section.Streams, d.withCappedReplicas(f))
 		}
 	}
 	for _, f := range d.objects {
@@ -158,22 +153,6 @@ func (d *Draft) objectsSection() (section objectsSection) {
 		}
 	}
 	return section
-}
-
-// replicaCap returns the 'replicas' key for a file's entry, or 0 if every stream fits its cluster. The key applies to
-// all streams in the file, so it must fit the smallest of their clusters.
-func (d *Draft) replicaCap(f objectFile) int {
-	var sizes []int
-	needsCap := false
-	for _, o := range f.streams() {
-		size := len(d.siteOf(f, o).servers)
-		sizes = append(sizes, size)
-		needsCap = needsCap || o.Replicas > size
-	}
-	if !needsCap {
-		return 0
-	}
-	return slices.Min(sizes)
 }
 
 // siteOf returns the site in which a run creates a stream of the file f. As in [workload.Object.PlacedIn], the entry's

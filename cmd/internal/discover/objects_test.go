@@ -2,10 +2,12 @@ package discover_test
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 
 	"github.com/unibus/unibus/scenarios/checkup"
+	"github.com/unibus/unibus/scenarios/experiment"
 )
 
 func TestRunningStreamIsCappedByItsCluster(t *testing.T) {
@@ -33,11 +35,11 @@ func TestPlacedStreamIsCappedByItsCluster(t *testing.T) {
 	}
 	for name, tc := range map[string]struct {
 		streams  []string
-		replicas int
+		replicas []int
 	}{
-		"smaller cluster": {[]string{stream("A", "west", 3)}, 2},
-		"unknown cluster": {[]string{stream("A", "north", 5)}, 3},
-		"both clusters":   {[]string{stream("A", "west", 1), stream("B", "east", 5)}, 2},
+		"smaller cluster": {[]string{stream("A", "west", 3)}, []int{2}},
+		"unknown cluster": {[]string{stream("A", "north", 5)}, []int{3}},
+		"both clusters":   {[]string{stream("A", "west", 1), stream("B", "east", 5)}, []int{1, 3}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			files := "-- streams.json --\n[" + strings.Join(tc.streams, ",") + "]\n"
@@ -47,8 +49,14 @@ func TestPlacedStreamIsCappedByItsCluster(t *testing.T) {
 						"gateway {name: %[1]s, port: 7222}\n", cluster, node, routes)
 				}
 			}
-			want := fmt.Sprintf("writes: {streams: [{file: streams.json, replicas: %d}]}", tc.replicas)
-			compare(t, draftOf(t, files), want)
+			compare(t, draftOf(t, files), "{}")
+			var got []int
+			for _, o := range must(experiment.Read("chaos.yaml")).Objects {
+				got = append(got, o.Replicas)
+			}
+			if !slices.Equal(got, tc.replicas) {
+				t.Errorf("the streams have %v replicas, want %v", got, tc.replicas)
+			}
 		})
 	}
 }

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"path"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"strings"
 
@@ -50,12 +49,3 @@ func (d *Draft) checkStore(p *types.Project, c service, s *server) {
 		"at a volume, then remove '-sd /tmp' from the experiment", dir)
 	s.args = append(s.args, "-sd", "/tmp")
 }
-
-func (s *server) hasJetStream() bool {
-	// "jetstream" is either a scalar or a block with "enabled", so at most one of the two values is set.
-	off := slices.Contains([]string{"false", "disable", "disabled"},
-		s.configValue("jetstream")+s.configValue("jetstream", "enabled"))
-	return s.parsed.Settings["jetstream"] != nil && !off || slices.ContainsFunc(s.args, jetStreamFlag.MatchString)
-}
-
-var jetStreamFlag = regexp.MustCompile(`^--?(js|jetstream)(=true)?$`)

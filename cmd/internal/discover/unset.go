@@ -54,18 +54,13 @@ func (u unsetVariables) contains(name string) bool {
 
 // restoreReferences gives the server s the command of spec, in which unset variables still appear as ${NAME},
 // and records spec's environment in s.unsetVars.
-func (p *project) restoreReferences(s *service, spec types.ServiceConfig) error {
-	image, err := imageOf(spec)
-	if err != nil {
-		return err
-	}
-	withRefs := newService(p.Project, spec, image)
+func (p *project) restoreReferences(s *service, spec types.ServiceConfig) {
+	withRefs := newService(p.Project, spec, s.fromImage)
 	s.command = withRefs.command
 	s.unsetVars = unsetVariables{envWithRefs: withRefs.env, assumedValue: p.source.Assumed}
 	s.unsetVars.missingEnvFiles = slices.DeleteFunc(envFilesOf(spec), exists)
 	// Drop each value that is empty only because it refers to an unset variable.
 	maps.DeleteFunc(s.env, func(name, value string) bool { return value == "" && withRefs.env[name] != "" })
-	return nil
 }
 
 // expandVariable returns what the container's shell would substitute for $name. The result is ${name} if the variable

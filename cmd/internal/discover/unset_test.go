@@ -21,7 +21,7 @@ func addFiles(t *testing.T, archive string) {
 
 func initHere(t *testing.T) string {
 	t.Helper()
-	d := must(discover.New("chaos.yaml"))
+	d := must(discover.New("chaos.yaml", fakeDocker{}))
 	if err := d.AddPath(t.Context(), "."); err != nil {
 		t.Fatal(err)
 	}
@@ -50,7 +50,7 @@ func TestAdviceLeadsToARun(t *testing.T) {
 		{mounted + "]", "", "bus.conf is missing", "-- bus.conf --\n" + login},
 		{mounted + ", '.:/c']", include, "do users.conf is missing", "-- users.conf --\n" + login},
 		{mounted + ", './made/u:/c/users.conf']", include, "made/u is missing", "-- made/u --\n" + login},
-		{"command: -c /made.conf", "", "copy it to chaos.bus.conf", "-- chaos.bus.conf --\n" + login},
+		{"command: -c /made.conf", "", "configuration to chaos.bus.conf", "-- chaos.bus.conf --\n" + login},
 	} {
 		t.Run(c.server, func(t *testing.T) {
 			t.Chdir(t.TempDir())
@@ -90,7 +90,7 @@ func TestEditedDraftIsNotReplaced(t *testing.T) {
 		if err := os.WriteFile(file, append(must(os.ReadFile(file)), "# mine\n"...), 0o600); err != nil {
 			t.Fatal(err)
 		}
-		if _, err := discover.New("chaos.yaml"); err == nil {
+		if _, err := discover.New("chaos.yaml", fakeDocker{}); err == nil {
 			t.Errorf("the edit of %s is lost", file)
 		}
 	}
