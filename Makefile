@@ -2,7 +2,9 @@
 
 ##@ Begin here
 
-chaos: bin/chaos ## run the chaos scenarios and write proofs to OUT (default proofs/)
+# Shards and full runs are of all scenarios, and a resumed run knows its scenarios.
+chaos: DEFAULT_SCENARIO = $(if $(SHARD)$(call on,$(FULL) $(RESUME)),,founding)
+chaos: bin/chaos ## run the core scenarios and write proofs to OUT (default proofs/)
 	@$(CHAOS) run $(RUN_FLAGS)
 
 test: ## run the quick tests; with CI=true, a test that lacks Docker, root or a tool fails instead of skipping
@@ -12,7 +14,11 @@ ifeq ($(filter test-all,$(MAKECMDGOALS)),)
 	@echo "left to 'make test-all': $(words $(LONG_TESTS)) long tests (simulated clusters, other programs, slow faults)"
 endif
 
-gate: bin/chaos ## decide from the proofs in OUT whether the current source may be deployed (use the run's SUT and NATS)
+# The gate decides about a run that did not pass. Any other error stops make, or an older run could pass the gate.
+gate: override RESUME =
+gate: bin/chaos ## run what the gate still requires of this source, then decide whether it may be deployed
+	@$(CHAOS) run --for-gate$(if $(POLICY),="$(POLICY)")$(call guards,POLICY) $(RUN_FLAGS) \
+		|| { code=$$?; [ $$code = 1 ] || [ $$code = 3 ]; }
 	@$(CHAOS) gate $(POLICY_FLAG) --build-of "$(SUT)" $(OUT)
 
 # Each build in the nightly run selects its Go toolchain: the pinned one, the installed one, or the one in its go.mod.

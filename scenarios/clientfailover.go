@@ -106,7 +106,7 @@ func dataplaneFailover(
 			"every client fails over to another node, and consumers skip no message", verbPhrase),
 		Needs: []cluster.Capability{cluster.CapLifecycle},
 		Observe: engine.Observe{
-			HealthHz: catalogue.ChartHz, // few health polls: only the report's chart uses them
+			HealthHz: engine.ChartHz, // few health polls: only the report's chart uses them
 			// On simulated machines the clients normally send less. Here their pauses would then outlast a failover.
 			MinDensity: 1,
 		},

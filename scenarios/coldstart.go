@@ -54,7 +54,7 @@ func coldStart() engine.Scenario {
 		Doc: "the nodes start in different orders and with different delays, after clean stops, kills and a wiped disk: " +
 			"the cluster recovers by itself, with all its data",
 		Needs:   []cluster.Capability{cluster.CapLifecycle, cluster.CapStorage},
-		Observe: engine.Observe{HealthHz: catalogue.ChartHz}, // few health polls: only the report's chart uses them
+		Observe: engine.Observe{HealthHz: engine.ChartHz}, // few health polls: only the report's chart uses them
 		Steps: func(p *engine.Plan) []engine.Step {
 			firstStarts, restarts = startCases(p.Rand, p.Full)
 			return coldStartSteps(p, firstStarts, restarts)

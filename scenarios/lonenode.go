@@ -69,10 +69,11 @@ func loneNodes() []engine.Scenario {
 func loneNode(id cluster.NodeID) engine.Scenario {
 	var peers []cluster.NodeID // in the order in which they start; set by Steps, which runs before Claims
 	return engine.Scenario{
-		Name: "lone-node-" + string(id), Family: "lone-node", Only: cluster.Membershipd, Seconds: 75, Load: engine.Light,
+		Name: "lone-node-" + string(id), Family: "lone-node", Only: cluster.Membershipd, Seconds: 75,
 		Doc: fmt.Sprintf("%s runs without its peers, on its first start, after a cluster restart and after both peers are "+
 			"killed: it does not report ready or acknowledge writes while it is alone", id),
-		Needs: []cluster.Capability{cluster.CapLifecycle},
+		Needs:   []cluster.Capability{cluster.CapLifecycle},
+		Observe: engine.Observe{ChecksProbe: func(node cluster.NodeID, _ string) bool { return node == id }},
 		Steps: func(p *engine.Plan) []engine.Step {
 			peers = p.Others(id)
 			p.Rand.Shuffle(len(peers), func(i, j int) { peers[i], peers[j] = peers[j], peers[i] })
@@ -124,14 +125,14 @@ func firstStartAloneClaims(r *engine.Run, node, second string) []reports.Claim {
 	twoNodes := engine.Window("empty-second", "empty-third")
 	return []reports.Claim{
 		catalogue.NeverReady("never-ready-empty",
-			"When started alone with an empty store, the node never reports ready, and gives the missing quorum as the reason.",
+			"When started alone with an empty store, the node never reports ready.",
 			check.HealthCheck{Nodes: []string{node}, Window: alone, ReasonContains: catalogue.NoQuorumReasons}),
 		staysLive(r, "live-empty", node, alone),
 		// A new cluster needs all its nodes, so these two claims also cover the time with two of them.
 		catalogue.RefusesWrites("no-ack-empty", "When started alone with an empty store, the node acknowledges no write.",
 			engine.Window(alone.From, twoNodes.To)),
 		catalogue.NeverReady("never-ready-two-empty",
-			"Two of three nodes with empty stores do not report ready, and explain that the first start needs all nodes.",
+			"With two of three nodes on empty stores, neither reports ready, because a new cluster needs all nodes.",
 			check.HealthCheck{Nodes: []string{node, second}, Window: twoNodes, ReasonContains: []string{"first start"}}),
 	}
 }
@@ -161,7 +162,7 @@ func restartAloneClaims(r *engine.Run, node, second string) []reports.Claim {
 	maxRecovery := catalogue.LimitForBuild(r, catalogue.FastWriteRecovery, catalogue.MaxWriteRecovery)
 	return []reports.Claim{
 		catalogue.NeverReady("never-ready-after-run",
-			"When restarted alone, the node never reports ready, and gives the missing quorum as the reason.",
+			"When restarted alone, the node never reports ready.",
 			check.HealthCheck{Nodes: []string{node}, Window: alone, ReasonContains: catalogue.NoQuorumReasons}),
 		staysLive(r, "live-after-run", node, alone),
 		catalogue.RefusesWrites("no-ack-after-run", "When restarted alone, the node acknowledges no write.", alone),

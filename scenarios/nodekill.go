@@ -49,10 +49,13 @@ func nodeKill() engine.Scenario {
 		Name: "node-kill", Family: "node-kill", Seconds: 40,
 		Doc: "the stream leader, the meta leader and a follower are killed in turn, first with time to recover between " +
 			"kills and then without: no acknowledged write is lost, and writes continue",
-		Needs:   []cluster.Capability{cluster.CapLifecycle},
-		Observe: engine.Observe{MinDensity: 0.5}, // on simulated machines, send half of the traffic, not a tenth
-		Steps:   nodeKillSteps,
-		Claims:  nodeKillClaims,
+		Needs: []cluster.Capability{cluster.CapLifecycle},
+		Observe: engine.Observe{
+			MinDensity:  0.5, // on simulated machines, send half of the traffic, not a tenth
+			ChecksProbe: func(_ cluster.NodeID, probe string) bool { return probe == "traffic" },
+		},
+		Steps:  nodeKillSteps,
+		Claims: nodeKillClaims,
 	}
 }
 

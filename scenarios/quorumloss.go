@@ -35,7 +35,7 @@ const noQuorumFor = 12 * time.Second
 func quorumLoss() engine.Scenario {
 	var outages []outage // set by Steps, which runs before Claims
 	return engine.Scenario{
-		Name: "quorum-loss", Family: "quorum-loss", Seconds: 55, Load: engine.Light,
+		Name: "quorum-loss", Family: "quorum-loss", Seconds: 55,
 		Doc: "each pair of nodes is killed, then restarted one node at a time: " +
 			"no write is acknowledged without a quorum, writes resume once one node is back, and no acknowledged write is lost",
 		Needs: []cluster.Capability{cluster.CapLifecycle},

@@ -13,7 +13,7 @@ import (
 )
 
 // Select picks scenarios from a comma-separated list of names, families and other labels of the suite,
-// such as "founding". A name wins over a family of the same name. "" picks all scenarios.
+// such as "founding". A name wins over a family of the same name. "" and "default" pick all scenarios.
 // Unless full is set, "" and labels leave out the nightly scenarios, if they have others.
 func Select(all []engine.Scenario, words string, full bool) ([]engine.Scenario, error) {
 	if strings.TrimSpace(words) == "" {
@@ -51,7 +51,7 @@ func named(all []engine.Scenario, word string) (found []engine.Scenario) {
 
 func labelled(all []engine.Scenario, word string, full bool) []engine.Scenario {
 	found := slices.DeleteFunc(slices.Clone(all), func(s engine.Scenario) bool {
-		return word != label.Verdict && !slices.Contains(label.Of(s), word)
+		return word != label.Verdict && word != label.Default && !slices.Contains(label.Of(s), word)
 	})
 	if daily := unlessNightly(found, full); len(daily) > 0 {
 		return daily
@@ -65,7 +65,7 @@ func unlessNightly(all []engine.Scenario, full bool) []engine.Scenario {
 
 // unknown is the error about a word that names nothing. It suggests similar names.
 func unknown(word string, all []engine.Scenario) error {
-	names := []string{label.Founding, label.Nightly, label.ClientFailover}
+	names := []string{label.Founding, label.Default, label.Nightly, label.ClientFailover}
 	for _, s := range all {
 		names = append(names, s.Family, s.Name)
 	}

@@ -27,7 +27,7 @@ release: ## build and publish the packages of a tagged commit
 	goreleaser release --clean
 
 test-packages: ## install the deb packages of dist/ on Debian hosts in containers
-	UNIBUS_TEST_PACKAGES=$(CURDIR)/dist $(GO) test -count=1 -v ./sut/deploy/packages
+	UNIBUS_TEST_PACKAGES=$(CURDIR)/dist $(GO) test -count=1 -v -run TestDebianPackages ./docker/hosts
 
 clean: ## delete binaries, packages and proofs
 	rm -rf bin dist proofs proofs-simulated proofs-suite

@@ -3,7 +3,7 @@
 SHELL := /bin/sh
 GO ?= go
 
-# Parameters of 'make chaos' and 'make matrix'.
+# Parameters of 'make chaos', 'make gate' and 'make matrix'.
 SCENARIO ?=
 SEED ?=
 SUT ?= membershipd
@@ -79,7 +79,7 @@ RESUME_FLAG = $(if $(call on,$(RESUME)),--resume)
 SUT_FLAG = $(if $(and $(RESUME_FLAG),$(filter file,$(origin SUT))),,--sut $(SUT))
 RUN_FLAGS = $(SUT_FLAG) --out $(OUT) $(PROCS_FLAG) --backend $(BACKEND) \
 	$(RESUME_FLAG) $(if $(call on,$(FAIL_FAST)),--fail-fast) \
-	$(SCENARIO) $(if $(SEED),--seed $(SEED)) $(if $(call on,$(FULL)),--full) \
+	$(or $(SCENARIO),$(DEFAULT_SCENARIO)) $(if $(SEED),--seed $(SEED)) $(if $(call on,$(FULL)),--full) \
 	$(if $(FOR),--for $(FOR)) $(if $(call on,$(ALLOW_QUORUM_LOSS)),--allow-quorum-loss) \
 	$(if $(ONLY_FAULTS),--only-faults $(ONLY_FAULTS)) $(if $(SHARD),--shard $(SHARD)) $(if $(RUN_ID),--run-id $(RUN_ID)) \
 	$(if $(REGRESSIONS),--regressions "$(REGRESSIONS)") $(if $(PREVIOUS),--previous "$(PREVIOUS)") \

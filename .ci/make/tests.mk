@@ -18,12 +18,12 @@ LONG_PACKAGES = $(addprefix ./,$(sort $(dir $(LONG_FILES))))
 space := $() $()
 LONG_TIER = $(TIER) -tags long -run '^($(subst $(space),|,$(LONG_TESTS)))$$'
 # Simulations keep every core busy, and starve the engine and real clusters. So they run after the others.
-SIMULATING = $(addprefix ./scenarios/,internal/run/simulated/ regress/ explore/ natstest/ export/ internal/plan/generate/) \
-	./sut/cluster/program/ ./sut/cluster/simulation/
-# These tests start dozens of containers at once. Beside others, the engine can take over a minute for that,
-# and keeps the clusters of those others waiting too.
-ALONE = ./docker/
-LONGEST = ./cmd/chaos/ ./sut/deploy/cluster/ ./sut/membershipd/
+SIMULATING = $(addprefix ./scenarios/,internal/run/simulated/ regress/ explore/ natstest/ export/ suite/ \
+	internal/plan/generate/) ./sut/cluster/program/ ./sut/cluster/simulation/
+# Each of these packages gets the machine to itself. The first starts dozens of containers at once, which takes a busy
+# engine over a minute. The second needs verdicts on real clusters, and a run on an overloaded machine is inconclusive.
+ALONE = ./docker/ ./cmd/chaos/
+LONGEST = ./sut/deploy/cluster/ ./sut/membershipd/
 
 # The programs that the tests start are built with the same flags: each package is compiled once.
 TIER = CGO_ENABLED=0 $(GO_TEST) -trimpath -json
@@ -32,8 +32,12 @@ test test-long: NO_SKIP = $(GO) run -trimpath ./cmd/internal/noskip $(if $(call 
 .NOTPARALLEL:
 test-all: test test-long ## run the quick and the long tests
 
+# With empty caches, the first simulation compiles for minutes. Next to the other packages' clusters, that can outlast a
+# test's time limit, so one run fills the caches beforehand. Its result does not matter: the tests check the simulation.
 test-long: ## run only the long tests
-	@$(LONG_TIER) $(ALONE)
+	@echo "compiling the simulation"
+	@CGO_ENABLED=0 GOGC=400 $(GO) run -trimpath ./cmd/chaos explore --runs 1 --corpus none --out bin/warm-up >/dev/null || true
+	@$(LONG_TIER) -p 1 $(ALONE)
 	@$(LONG_TIER) -p 4 $(LONGEST) $(filter-out $(ALONE) $(SIMULATING),$(LONG_PACKAGES))
 	@$(LONG_TIER) -p 3 $(SIMULATING)
 

@@ -45,6 +45,7 @@ var shopBugs = []exampleBug{
 var composeBugs = []exampleBug{
 	{"row-twice", "{fault: deliver-twice, target: worker}", "effect-repeated", "deliver-twice[worker]"},
 	{"ack-first", "{fault: kill-after-ack, target: worker}", "effect-missing", "kill-after-ack[worker]"},
+	{"ack-anyway", "{fault: kill, target: db}", "effect-missing", "kill-app[db]"},
 	{"hide-errors", "{fault: drop-publish, target: api}", "publish-lost", "drop-publish[api]"},
 }
 

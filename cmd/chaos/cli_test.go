@@ -273,9 +273,10 @@ func TestMakeHoldsBundlesAgainstTheIndex(t *testing.T) {
 	if err := outdir.WriteIndex(out, reports.RunInfo{ID: "r"}); err != nil {
 		t.Fatal(err)
 	}
+	withoutRuns := write(t, `[ "$1" = run ] || exec `+binary(t)+` "$@"`, t.TempDir(), "chaos")
 	made := func(target string) string {
 		// nothing has to be built once more; how it ended is in what it says
-		said, _ := makes(t, target, "OUT="+out, "CHAOS="+binary(t), "GO=true").CombinedOutput()
+		said, _ := makes(t, target, "OUT="+out, "CHAOS=sh "+withoutRuns, "GO=true").CombinedOutput()
 		return string(said)
 	}
 	missing := filepath.Join(out, "gone") + " is missing"
@@ -290,6 +291,27 @@ func TestMakeHoldsBundlesAgainstTheIndex(t *testing.T) {
 	for _, target := range []string{"verify", "gate"} {
 		if said := made(target); !strings.Contains(said, missing) {
 			t.Errorf("make %s, with one that is gone: %s", target, said)
+		}
+	}
+}
+
+func TestMakeChaosRunsTheCoreScenariosOfAnOrdinaryRun(t *testing.T) {
+	for args, wantCore := range map[string]bool{"chaos": true, "chaos FULL=0 SEED=1": true, "chaos SCENARIO=acl": false,
+		"chaos FULL=1": false, "chaos RESUME=1": false, "chaos SHARD=1/2": false, "simulate": false, "gate": false} {
+		said, err := makes(t, append(strings.Fields(args), "CHAOS=echo")...).Output()
+		if err != nil || strings.Contains(string(said), " founding") != wantCore {
+			t.Errorf("make %s calls %s (%v)", args, said, err)
+		}
+	}
+}
+
+func TestMakeGateDecidesUnlessTheRunCouldNotBegin(t *testing.T) {
+	for runExit, decides := range map[int]bool{exitOK: true, exitFail: true, exitUsage: false, exitInconclusive: true,
+		137: false} {
+		fake := write(t, fmt.Sprintf(`[ "$1" != run ] || exit %d; echo decided`, runExit), t.TempDir(), "chaos")
+		said, err := makes(t, "gate", "CHAOS=sh "+fake).Output()
+		if strings.Contains(string(said), "decided") != decides || (err == nil) != decides {
+			t.Errorf("after exit code %d of the run, make says %q (%v)", runExit, said, err)
 		}
 	}
 }

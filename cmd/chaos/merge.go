@@ -85,7 +85,9 @@ func mergeRun(w io.Writer, out string, shards []string) error {
 	for _, dir := range whole.Bundles {
 		p, _ := bundle.ReadProof(dir) // Join has verified it
 		ev := p.Evidence
-		run.Plan, run.Scenarios, run.Families = ev.Plan, append(run.Scenarios, ev.Scenario), append(run.Families, ev.Family)
+		run.Plan = run.Plan.Latest(ev.Plan)
+		run.Scenarios = append(run.Scenarios, ev.Scenario)
+		run.Families = append(run.Families, ev.Family)
 	}
 	if err := outdir.CollectAttempts(out, shards...); err != nil { // first, so that no kill leaves bundles without it
 		return err

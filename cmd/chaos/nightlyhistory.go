@@ -33,19 +33,27 @@ func (n *nightlyRun) checkHistory(ctx context.Context) error {
 			return err
 		}
 	}
-	// The policy's upgrade rule matters only if the plan applies the deploy gate to a build of membershipd.
-	gatesDaemon := slices.ContainsFunc(n.plan, func(c nightly.Column) bool {
-		kind, _, _ := program.Parse(c.Build) // nightly.Parse has validated the build
-		return c.Gate && kind == engine.DefaultKind
-	})
-	// RequireRealUpgrade demands an upgrade from the last release, which must then be built too.
-	if !gatesDaemon || !n.policy.RequireRealUpgrade {
+	if !slices.ContainsFunc(n.plan, n.needsLastRelease) {
 		return nil
 	}
 	if err := program.CheckHistory(ctx, program.LastRelease, program.Options{}); err != nil {
-		return reports.StatusInconclusive.Errorf("the policy has require_real_upgrade: %v", err)
+		return reports.StatusInconclusive.Errorf("the gate needs an upgrade from the last release, unless the policy has "+
+			"'require_real_upgrade: false': %v", err)
 	}
 	return nil
+}
+
+// needsLastRelease reports whether the deploy gate will demand that the column has upgraded from the last release.
+func (n *nightlyRun) needsLastRelease(c nightly.Column) bool {
+	kind, _, _ := program.Parse(c.Build) // nightly.Parse has validated the build and the scenarios
+	if !c.Gate || kind != engine.DefaultKind {
+		return false
+	}
+	if required := n.policy.RequireRealUpgrade; required != nil {
+		return *required
+	}
+	planned, _ := c.SplitByPlatform(thisPlatform)
+	return slices.ContainsFunc(planned, func(s engine.Scenario) bool { return s.Mode.FromPreviousBuild })
 }
 
 // chooseBaseline makes sure that n.baseline, initially the last build that passed, can be built. It uses the first of

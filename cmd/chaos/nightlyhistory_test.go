@@ -26,7 +26,7 @@ func withoutHistory(t *testing.T) {
 	if err := os.CopyFS(".", fstest.MapFS{
 		"go.mod":        {Data: []byte("module github.com/unibus/unibus\n")},
 		"upgrade.yaml":  {Data: []byte(policy + "require_real_upgrade: true")},
-		"baseline.yaml": {Data: []byte(policy + "require_night_baseline: true")},
+		"baseline.yaml": {Data: []byte(policy + "require_night_baseline: true\nrequire_real_upgrade: false")},
 		"plan.yaml":     {Data: []byte("[{build: membershipd}, {build: membershipd@abcdef0}]")},
 	}); err != nil {
 		t.Fatal(err)
@@ -72,8 +72,9 @@ func TestMissingHistoryStopsBeforeAnyBuild(t *testing.T) {
 		code int
 		says string
 	}{
-		night + "--policy upgrade.yaml":               {exitInconclusive, "require_real_upgrade"},
-		night + "--policy baseline.yaml":              {exitInconclusive, "require_night_baseline"},
+		night:                            {exitInconclusive, "require_real_upgrade"},
+		night + "--policy upgrade.yaml":  {exitInconclusive, "require_real_upgrade"},
+		night + "--policy baseline.yaml": {exitInconclusive, "require_night_baseline"},
 		night + "--policy baseline.yaml --explore 1h": {exitInconclusive, "use a full clone"},
 		night + "--plan plan.yaml":                    {exitUsage, "use a full clone"},
 		"explore --against membershipd@last-release":  {exitUsage, "use a full clone"},
@@ -110,8 +111,8 @@ func TestAReportJudgesTheSearchOfItsShards(t *testing.T) {
 
 func TestANightRefusesHugeFiles(t *testing.T) {
 	for file, args := range map[string]string{
-		nightly.HistoryFile: "--report", nightly.SourceFile: "--explore 1h", "a.yaml": "--plan a.yaml",
-		"b.yaml": "--policy b.yaml",
+		nightly.HistoryFile: "--report", nightly.SourceFile: "--explore 1h --policy baseline.yaml",
+		"a.yaml": "--plan a.yaml", "b.yaml": "--policy b.yaml",
 	} {
 		withoutHistory(t)
 		if err := errors.Join(os.WriteFile(file, nil, 0o600), os.Truncate(file, 200<<20)); err != nil {

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/dustin/go-humanize/english"
 	"github.com/spf13/cobra"
@@ -22,6 +23,7 @@ const fileSystemUsage = "file system model for disk faults: journaled (default),
 
 func runCmd() *cobra.Command {
 	f, file, server, resume := newOptions(), "", "", false
+	policy := "" // of --for-gate
 	cmd := &cobra.Command{
 		Use: "run [SCENARIO... | FILE]", Short: "Run scenarios on fresh clusters and write their proofs",
 		ValidArgsFunction: completeScenarios,
@@ -39,7 +41,8 @@ and what it cannot run.
 
 Select scenarios by name or by family (see 'chaos list'), or by any other label
 of the Ginkgo suite. "founding" selects the core scenarios, which make a quick
-first run. "nightly" selects the scenarios that a default run skips.
+first run. "default" selects what a run without names includes, and "nightly"
+selects the scenarios that such a run skips.
 
 A FILE that ends in .yaml or .json is an experiment (see 'chaos init'), a plan
 as --dry-run --json prints it, or a finding of 'chaos explore'. --server
@@ -49,6 +52,7 @@ replaces its server.`,
   chaos run node-kill --seed 7
   chaos run --fail-fast
   chaos run --resume                      resume after Ctrl-C or a kill
+  chaos run --for-gate                    add what 'chaos gate' would miss
   chaos run lone-node quorum-loss --procs 2
   chaos run --sut nats-server@v2.15.3 --out proofs-plain
   chaos run regressions --regressions ours  the fixed bugs, and your own
@@ -65,6 +69,10 @@ replaces its server.`,
 				return err
 			case resume:
 				return resumeRun(cmd, f)
+			case cmd.Flags().Changed("for-gate") && file != "":
+				return fmt.Errorf("--for-gate runs no file; if that is the policy, write --for-gate=%s", file)
+			case cmd.Flags().Changed("for-gate"):
+				return runForGate(cmd, f, policy)
 			case file != "" && f.Scenarios != "":
 				return errors.New("-f cannot be combined with scenario names")
 			case file != "":
@@ -92,6 +100,9 @@ replaces its server.`,
 		"`folder` of your own findings and experiments; they run after the scenarios, on the same build")
 	cmd.Flags().BoolVar(&resume, "resume", false,
 		"resume the newest run in --out, or the run given by --run-id; failures are kept")
+	cmd.Flags().StringVar(&policy, "for-gate", "", "run only what the gate's `policy` requires and --out lacks for "+
+		"this binary, and nothing if the binary has failed")
+	cmd.Flags().Lookup("for-gate").NoOptDefVal = builtInPolicy
 	cmd.Flags().BoolVar(&f.FailFast, "fail-fast", false, "interrupt the run when a scenario fails")
 	cmd.Flags().StringVarP(&file, "file", "f", "", "run this experiment, plan or finding, whatever the name of its file")
 	cmd.Flags().StringVar(&server, "server", "", "run the file on this server instead of its own, such as v2.15.3")
@@ -99,7 +110,27 @@ replaces its server.`,
 		"allow-quorum-loss", "only-faults", "regressions"} {
 		cmd.MarkFlagsMutuallyExclusive("file", other)
 	}
+	for _, other := range []string{"server", "resume", "shard", "dry-run", "race"} {
+		cmd.MarkFlagsMutuallyExclusive("for-gate", other)
+	}
 	return cmd
+}
+
+// builtInPolicy is the value of --for-gate without a file.
+const builtInPolicy = "built-in"
+
+func runForGate(cmd *cobra.Command, f *runner.Options, policyFile string) error {
+	if policyFile == "" {
+		return errors.New("--for-gate= is empty: name a policy file, or leave out the =")
+	}
+	if policyFile == builtInPolicy {
+		policyFile = ""
+	}
+	policy, _, err := gateFlags{policy: policyFile}.loadPolicy()
+	if err != nil {
+		return fmt.Errorf("--for-gate: %w", err)
+	}
+	return runner.RunForGate(cmd.Context(), f, newGate(policy, scenarios.Expected, time.Now()), cmd.OutOrStdout())
 }
 
 // resumeRun takes from the run's record what the command line does not give.
@@ -147,7 +178,7 @@ func addRunFlags(cmd *cobra.Command, f *runner.Options) {
 	fl.StringVar(&f.Sync, "sync", "", "sync policy of JetStream: always (default) or an interval such as 2m")
 	fl.Var(&f.FileSystem, "file-system", fileSystemUsage)
 	fl.BoolVar(&f.Claims, "claims", false,
-		"print every claim, even if many scenarios ran")
+		"print every claim, even if many scenarios ran or one failed")
 	fl.BoolVar(&f.JSON, "json", false, "print progress and the result as JSON lines on standard output")
 	addRandomFaults(fl, f)
 	fl.StringVar(&f.Previous, "previous", "",

@@ -37,6 +37,8 @@ func TestAStepHappensAsWrittenOrTheRunIsInconclusive(t *testing.T) {
 			"- wait: 1s\n" + // until n2 sees its routes close, it may send the message to the dead member
 			"- {publish: {subject: a, core: true}, from: n2}\n- {received: a, want: {messages: 1, within: 2s}}" + heal,
 			exitOK, "PASS as-wanted"},
+		"a message on its way is received": {onThird + "- {subscribe: a, from: n3}\n- publish: {subject: a, core: true}\n" +
+			"- {received: a, want: {messages: 0}}", exitFail, "FAIL as-wanted"},
 		"a subscription does not answer": {single + "- publish: {subject: s, count: 3}\n- subscribe: s\n" +
 			"- {publish: s, want: {error: false}}", exitFail, "FAIL as-wanted"},
 		"a crash does not come in time": {single + "- crash: {target: n1, file: .blk, write: 50, within: 1s}",
@@ -49,6 +51,8 @@ func TestAStepHappensAsWrittenOrTheRunIsInconclusive(t *testing.T) {
 			exitInconclusive, "line 5, clock-forward"},
 		"an action has nothing to do": {onThird + "- move-stream: {target: S, tags: [safe]}",
 			exitInconclusive, "already in the requested state"},
+		"the preferred node leads already": {"streams: [{name: S, subjects: [s]}]\nscript:\n" +
+			"- step-down: {target: S, preferred: n2, repeat: 2}\n- {publish: s, want: {seq: 1}}", exitOK, "PASS as-wanted"},
 		"no convergence during a fault": {single + killFirst + "- converge" + heal, exitInconclusive, "cannot converge"},
 		"each restore is complete": {"streams: [{name: S, subjects: [s]}]\nscript:\n- publish: s\n- backup-stream: S\n" +
 			restore + restore + restore + restore + "- {info: S, want: {messages: 1, within: 10s}}", exitOK, "PASS as-wanted"},

@@ -31,7 +31,7 @@ func TestVerifyProgressLeavesATerminalClean(t *testing.T) {
 	var screen bytes.Buffer
 	p := verifyProgress{w: &screen, columns: 24, erase: true, total: 1}
 	p.begin("proofs/a\x1b\nlong-name")()
-	if want := "verifying 1 of 1: a  l…\r" + strings.Repeat(" ", 23) + "\r"; screen.String() != want {
+	if want := "verifying 1 of 1: a…\r" + strings.Repeat(" ", 20) + "\r"; screen.String() != want {
 		t.Errorf("got %q, want %q", &screen, want)
 	}
 }

@@ -56,6 +56,13 @@ func ReadCompose(ctx context.Context, paths, profiles []string, text []byte) (*c
 	return compose.Preview(ctx, paths, profiles, text)
 }
 
+type (
+	// ImageReader builds and reads the images of a Compose project for 'chaos init'.
+	ImageReader = compose.ImageReader
+	// Image holds the settings with which an image starts a container.
+	Image = compose.Image
+)
+
 // withComposeServices returns p with the services of its Compose project added as applications, and that project. The
 // project is nil if p has none.
 func withComposeServices(ctx context.Context, p plan.Plan) (plan.Plan, *compose.Project, error) {
@@ -89,6 +96,10 @@ func (s *session) buildComposeImages(ctx context.Context, x *Experiment) error {
 	if err != nil {
 		return err
 	}
+	agentBinary, err := program.Agent(ctx, opts)
+	if err != nil {
+		return err
+	}
 	s.note("building the images of your Compose project")
-	return x.project.Build(ctx, relayBinary)
+	return x.project.Build(ctx, relayBinary, agentBinary)
 }

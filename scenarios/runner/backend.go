@@ -111,7 +111,7 @@ func GateWithoutEngine(ctx context.Context) string {
 	}
 	command := "chaos run --backend " + processes.Name
 	if _, err := program.Source(); err == nil && !program.Packed() {
-		command = "make chaos BACKEND=" + processes.Name
+		command = "make gate BACKEND=" + processes.Name
 	}
 	advice := "the gate does not accept simulated runs, but child processes can pass it: '" + command + "'"
 	if lack := processes.Missing().Missing(cluster.CapPowerFail); lack != "" {

@@ -2,14 +2,21 @@ package runner
 
 import (
 	"context"
+	"crypto/sha256"
+	"encoding/json"
 	"errors"
+	"fmt"
+	"io"
 	"runtime"
 	"strings"
 	"time"
 
+	"github.com/unibus/unibus/reports/outdir"
 	"github.com/unibus/unibus/scenarios/engine"
 	"github.com/unibus/unibus/scenarios/internal/run/executor"
 	"github.com/unibus/unibus/scenarios/internal/run/simulated"
+	"github.com/unibus/unibus/sut/cluster"
+	"github.com/unibus/unibus/sut/cluster/program"
 )
 
 // execute runs the scenarios in this process, and then reruns those during which the machine stalled. A failed scenario
@@ -43,7 +50,30 @@ func (s *session) execute(ctx context.Context) error {
 }
 
 func (s *session) executor(simulator *simulated.Runner) executor.Executor {
-	return executor.Executor{Config: s.cfg, Simulator: simulator, Experiment: s.experiment.simulationJob()}
+	return executor.Executor{Config: s.cfg, Simulator: simulator, Experiment: s.experiment.simulationJob(),
+		File: s.userFile()}
+}
+
+// userFile identifies the file that the session runs, if any. A mistake may also be in the server configuration that
+// the file names, so the digest covers that too.
+func (s *session) userFile() outdir.UserFile {
+	path, plan := s.opts.file.path, s.experiment.plan
+	if plan == nil || !program.IsFile(path) {
+		return outdir.UserFile{}
+	}
+	sum := sha256.New()
+	content, _ := program.Digest(path) // the run has already read this file
+	_, _ = io.WriteString(sum, content)
+	configs := []*cluster.ServerConfig{plan.Config}
+	for _, n := range plan.Topology.Nodes() {
+		configs = append(configs, n.Config)
+	}
+	for _, c := range configs {
+		if c != nil { // they were parsed from text, so they can be encoded
+			_ = json.NewEncoder(sum).Encode([]cluster.Settings{c.Settings, c.Gateway, c.Leafnodes, c.Resolver})
+		}
+	}
+	return outdir.UserFile{Path: absIfExists(path), Digest: fmt.Sprintf("sha256:%x", sum.Sum(nil))}
 }
 
 // simulationJob returns what the harness inside the simulation needs to run x: the plan as JSON, the files that the

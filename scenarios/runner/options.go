@@ -5,7 +5,8 @@
 //	                 └── simulation: this process ──────────────────────────────┘
 //
 // The sweep removes what dead runs left behind. [RunFile] runs a user's file instead of built-in scenarios, [Resume]
-// continues an unfinished run, [Soak] runs many seeds, and [Shrink] minimizes a failing plan.
+// continues an unfinished run, [RunForGate] adds what the gate requires to a run, [Soak] runs many seeds, and [Shrink]
+// minimizes a failing plan.
 //
 // The package uses these terms:
 //
@@ -21,6 +22,8 @@
 package runner
 
 import (
+	"os"
+
 	"github.com/unibus/unibus/scenarios/engine"
 	"github.com/unibus/unibus/sut/cluster"
 )
@@ -56,4 +59,5 @@ type Options struct {
 
 	file    fileArguments // zero unless a file runs
 	resumed *resumption   // nil for a new run
+	lock    *os.File      // of Out, if the caller has locked it to read the earlier runs
 }

@@ -72,8 +72,7 @@ func lockerIsDead(dir string) bool {
 }
 
 func (s *session) lockOut(ctx context.Context) (err error) {
-	if r := s.opts.resumed; r != nil {
-		s.lock = r.lock
+	if s.lock = s.opts.lock; s.lock != nil {
 		return nil
 	}
 	s.lock, err = lockAfterKill(ctx, s.cfg.OutDir, s.note)

@@ -1,6 +1,7 @@
 package runner
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -20,6 +21,7 @@ import (
 	"github.com/unibus/unibus/reports/text"
 	"github.com/unibus/unibus/scenarios"
 	"github.com/unibus/unibus/scenarios/engine"
+	"github.com/unibus/unibus/scenarios/internal/catalogue/label"
 	"github.com/unibus/unibus/sut/cluster"
 )
 
@@ -42,7 +44,8 @@ func (s *session) report(ctx context.Context, runErr error, took time.Duration) 
 		}
 	} else {
 		detail := render.Claims
-		if len(proofs) > fewProofs && !s.opts.Claims {
+		_, failed := reports.Gravest(proofs) // passing claims would bury a failure
+		if (len(proofs) > fewProofs || failed) && !s.opts.Claims {
 			detail = render.Brief
 		}
 		_, _ = fmt.Fprintln(s.out)
@@ -57,8 +60,7 @@ func (s *session) report(ctx context.Context, runErr error, took time.Duration) 
 				p.Evidence.Scenario, filepath.Join(s.opts.Out, p.Evidence.Scenario+outdir.StalledSuffix), text.OneLine(p.Why)))
 			_, _ = fmt.Fprintln(s.out)
 		}
-		_ = render.PrintHeadline(s.out, s.withMissing(proofs))
-		s.printFinalSummary(proofs)
+		_ = render.PrintHeadline(s.out, s.withMissing(proofs), s.nextCommand)
 		printWrapped(s.out, "", fmt.Sprintf("%s in %v; report: %s", countScenarios(len(proofs)), took.Round(time.Second),
 			filepath.Join(s.opts.Out, page)))
 		_ = render.PrintFamilies(s.out, s.withMissing(proofs))
@@ -91,10 +93,8 @@ func (s *session) command() string {
 	if s.cfg.Source == "" || s.opts.Race || s.opts.FileSystem != "" {
 		return s.commandWithoutMake(s.opts.Scenarios) + s.regressionsArgument(" --regressions ")
 	}
-	c := fmt.Sprintf("make chaos SEED=%d", s.cfg.Seed)
-	if s.named {
-		c += " SCENARIO=" + strings.ReplaceAll(s.opts.Scenarios, " ", "")
-	}
+	c := fmt.Sprintf("make chaos SEED=%d SCENARIO=%s", s.cfg.Seed,
+		strings.ReplaceAll(cmp.Or(s.opts.Scenarios, label.Default), " ", ""))
 	if server := s.cfg.Build.ServerForMake(); server != "" {
 		c += " NATS=" + server
 	}

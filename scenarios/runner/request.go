@@ -46,7 +46,7 @@ func (s *session) request() request {
 	r := request{Scenarios: o.Scenarios, SUT: o.SUT, Previous: absIfExists(o.Previous), Backend: s.usedBackend(),
 		Sync: o.Sync, FileSystem: o.FileSystem, Full: o.Full, Race: o.Race, Random: o.Random,
 		Regressions: absIfExists(o.Regressions), Procs: o.Procs,
-		Harness: s.cfg.Harness.Digest, Build: s.cfg.Build.Digest, Inputs: map[string]string{}}
+		Harness: s.cfg.Harness.Digest, Build: s.cfg.Build.Digest}
 	// Record the nats-server release only if the build under test is named by its kind alone, such as "membershipd",
 	// which does not identify the release.
 	if o.SUT == string(s.kind) {
@@ -60,12 +60,19 @@ func (s *session) request() request {
 	if strings.ContainsRune(r.SUT, filepath.Separator) {
 		r.SUT = absIfExists(r.SUT)
 	}
-	for _, path := range append([]string{r.File, r.Previous}, s.regressionFiles...) {
+	r.Inputs = digestsOf(append([]string{r.File, r.Previous}, s.regressionFiles...))
+	return r
+}
+
+// digestsOf returns the digests of the paths that are files, by absolute path.
+func digestsOf(paths []string) map[string]string {
+	digests := map[string]string{}
+	for _, path := range paths {
 		if program.IsFile(path) {
-			r.Inputs[absIfExists(path)], _ = program.Digest(path) // the run has already read this file
+			digests[absIfExists(path)], _ = program.Digest(path) // the run reports a file that it cannot read
 		}
 	}
-	return r
+	return digests
 }
 
 // absIfExists returns the absolute form of path if the path exists. It returns anything else unchanged.
@@ -78,13 +85,18 @@ func absIfExists(path string) string {
 
 // recordRunStart records the run in the output folder, and moves away earlier bundles that the run would overwrite (see
 // [outdir.Run]). For a resumed run it reopens the existing record instead.
-func (s *session) recordRunStart() (err error) {
+func (s *session) recordRunStart() error {
 	if err := s.checkOut(); err != nil { // validate the output folder again: the builds can take minutes
 		return err
 	}
 	if s.opts.resumed != nil {
 		return s.reopen()
 	}
+	return s.begin(s.record(), outdir.Run.Begin)
+}
+
+// record returns the record of the session's run, without its request.
+func (s *session) record() outdir.Run {
 	run := outdir.Run{Info: s.info(), Plan: s.cfg.Plan}
 	for _, sc := range s.list {
 		run.Scenarios = append(run.Scenarios, sc.Name)
@@ -96,6 +108,11 @@ func (s *session) recordRunStart() (err error) {
 			run.Families = append(run.Families, sc.Family)
 		}
 	}
+	return run
+}
+
+// begin adds the request to run, and stores run in the output folder by calling store.
+func (s *session) begin(run outdir.Run, store func(run outdir.Run, out string) (notes []string, _ error)) (err error) {
 	// An experiment that has no file cannot be loaded again, so such a run is not resumable and stores no request.
 	if onlyInMemory := s.experiment.Scenario.Name != "" && s.opts.file.path == ""; !onlyInMemory {
 		if run.Request, err = json.Marshal(s.request()); err != nil {
@@ -103,7 +120,7 @@ func (s *session) recordRunStart() (err error) {
 		}
 		run.Resume = s.request().resumeCommand(s.opts.Out, run.Info.ID)
 	}
-	notes, err := run.Begin(s.opts.Out)
+	notes, err := store(run, s.opts.Out)
 	for _, note := range notes {
 		s.note("%s", note)
 	}

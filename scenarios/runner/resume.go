@@ -31,31 +31,34 @@ import (
 // A resumption identifies the earlier run that a session continues.
 type resumption struct {
 	run      outdir.Run
-	original request  // the options with which the run began
-	lock     *os.File // the output folder's lock
+	original request // the options with which the run began
 	// allShards means that the user named no shard. The session then resumes every shard that shares the folder.
 	allShards bool
+	// extends means that the session may add scenarios to the run; see [RunForGate].
+	extends bool
 }
 
 // Resume continues the newest run in Options.Out, or the run with Options.RunID. It runs the scenarios that are
-// missing, were interrupted or could not run, and reruns an inconclusive scenario once. A failed scenario is not rerun.
+// missing, were interrupted or could not run, and reruns once those that a problem of the machine made inconclusive.
 //
 // Options that have their zero value are restored from the stored run. Other options must match the stored run, except
 // that SUT may name the same binary in another way, and Procs may differ. The results are the same as for [Run], but no
 // proofs are returned if the run was of a file.
-func Resume(ctx context.Context, o *Options, out io.Writer) (_ []reports.Proof, err error) {
+func Resume(ctx context.Context, o *Options, out io.Writer) ([]reports.Proof, error) {
 	if !exists(filepath.Join(o.Out, outdir.RunsFolder)) {
 		return nil, errNoRun(o.Out)
 	}
 	r := &resumption{}
-	if r.lock, err = lockAfterKill(ctx, o.Out, o.Notes(out)); err != nil {
+	lock, err := lockAfterKill(ctx, o.Out, o.Notes(out))
+	if err != nil {
 		return nil, err
 	}
-	defer func() { _ = r.lock.Close() }() // the session may already have closed it
+	defer func() { _ = lock.Close() }() // the session may already have closed it
 	if err := r.loadRun(o); err != nil {
 		return nil, err
 	}
 	restored := *o
+	restored.lock = lock
 	if err := r.restore(&restored); err != nil {
 		return nil, err
 	}
@@ -91,7 +94,7 @@ func checkDigest(what, recorded, current string) error {
 	if recorded == current {
 		return nil
 	}
-	return fmt.Errorf("--resume: the run began with another %s (%s, not %s); start a new run without --resume", what,
+	return fmt.Errorf("cannot continue the run: it began with another %s (%s, not %s); start a new run", what,
 		short(cmp.Or(recorded, "none")), short(cmp.Or(current, "none")))
 }
 
@@ -172,19 +175,29 @@ func (s *session) reopen() error {
 			return err
 		}
 	}
-	if !slices.Equal(s.cfg.Plan.Scenarios, r.run.Plan.Scenarios) {
-		return errors.New("--resume: the planned scenarios have changed since the run began; resume it where it began")
+	if !slices.Equal(s.cfg.Plan.Regressions, r.run.Plan.Regressions) ||
+		!s.cfg.Plan.Includes(r.run.Plan) || !r.extends && !r.run.Plan.Includes(s.cfg.Plan) {
+		return errors.New("cannot continue the run: its scenarios have changed since it began; start a new run")
 	}
-	if slices.ContainsFunc(s.list, func(sc engine.Scenario) bool { return !slices.Contains(r.run.Scenarios, sc.Name) }) {
+	added := s.record()
+	added.Scenarios = slices.DeleteFunc(added.Scenarios, func(name string) bool {
+		return slices.Contains(r.run.Scenarios, name)
+	})
+	if len(added.Scenarios) > 0 && !r.extends {
 		return fmt.Errorf("--resume: shard %s has not begun in %s; leave out --shard, or start it without --resume",
 			s.shard, s.opts.Out)
 	}
-	s.cfg.Plan = r.run.Plan
 	pending, err := r.run.Reopen()
 	if err != nil {
 		return err
 	}
-	s.note("resuming run %s: %d of %s to go", r.run.Info.ID, len(pending), countScenarios(len(s.list)))
+	if len(added.Scenarios) == 0 {
+		s.cfg.Plan = r.run.Plan
+	} else if err := s.begin(added, outdir.Run.Extend); err != nil {
+		return err
+	}
+	s.note("resuming run %s: %d of %s to go", r.run.Info.ID, len(pending)+len(added.Scenarios),
+		countScenarios(len(s.list)))
 	kept, _ := s.readProofs()
 	if p, failed := reports.Gravest(kept); failed {
 		s.note("%s has already failed and is not rerun: %s", p.Evidence.Scenario, s.reportOf(p.Evidence.Scenario))

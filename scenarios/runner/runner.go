@@ -18,6 +18,7 @@ import (
 	"github.com/unibus/unibus/reports"
 	"github.com/unibus/unibus/scenarios"
 	"github.com/unibus/unibus/scenarios/engine"
+	"github.com/unibus/unibus/scenarios/internal/catalogue/label"
 	"github.com/unibus/unibus/scenarios/suite"
 	"github.com/unibus/unibus/sut/base/spelling"
 	"github.com/unibus/unibus/sut/cluster"
@@ -52,7 +53,8 @@ type session struct {
 }
 
 func newSession(o *Options, out io.Writer) *session {
-	return &session{opts: o, out: out, named: o.Scenarios != "", began: time.Now(), note: o.Notes(out)}
+	named := o.Scenarios != "" && !slices.Contains(strings.Split(o.Scenarios, ","), label.Default)
+	return &session{opts: o, out: out, named: named, began: time.Now(), note: o.Notes(out)}
 }
 
 // Notes returns a function that prints lines with the time since now.

@@ -34,6 +34,8 @@ import (
 // maxUserRegressions limits the number of files in the folder, because each one starts a cluster.
 const maxUserRegressions = 200
 
+const userRegressionPrefix = "own-"
+
 func isUserRegression(sc engine.Scenario) bool { return sc.Family == regressions.UserFamily }
 
 // selectScenarios returns the scenarios to run. If Options.Scenarios selects only built-in scenarios, all user
@@ -57,26 +59,16 @@ func (s *session) readUserRegressions(ctx context.Context) error {
 	if dir == "" {
 		return nil
 	}
-	entries, err := os.ReadDir(dir)
+	files, ignored, err := listUserRegressions(dir)
 	if err != nil {
 		return err
-	}
-	var files, ignored []string
-	for _, f := range entries {
-		switch name := f.Name(); {
-		case strings.HasPrefix(name, "."):
-		case !f.IsDir() && slices.Contains([]string{".json", ".yaml", ".yml"}, strings.ToLower(filepath.Ext(name))):
-			files = append(files, name)
-		default:
-			ignored = append(ignored, name)
-		}
 	}
 	if len(files) == 0 || len(files) > maxUserRegressions {
 		return fmt.Errorf("%s has %d JSON or YAML files; it must have 1 to %d", dir, len(files), maxUserRegressions)
 	}
 	s.userRegressions = map[string]Experiment{}
 	for _, file := range files {
-		if err := s.addUserRegression(ctx, filepath.Join(dir, file)); err != nil {
+		if err := s.addUserRegression(ctx, file); err != nil {
 			return err
 		}
 	}
@@ -85,6 +77,21 @@ func (s *session) readUserRegressions(ctx context.Context) error {
 		s.note("not run, because they are no files of JSON or YAML: %s", text.OneLine(strings.Join(ignored, ", ")))
 	}
 	return nil
+}
+
+// listUserRegressions returns the paths of the JSON and YAML files in dir, and the names of its other visible entries.
+func listUserRegressions(dir string) (files, ignored []string, _ error) {
+	entries, err := os.ReadDir(dir)
+	for _, f := range entries {
+		switch name := f.Name(); {
+		case strings.HasPrefix(name, "."):
+		case !f.IsDir() && slices.Contains([]string{".json", ".yaml", ".yml"}, strings.ToLower(filepath.Ext(name))):
+			files = append(files, filepath.Join(dir, name))
+		default:
+			ignored = append(ignored, name)
+		}
+	}
+	return files, ignored, err
 }
 
 // addUserRegression loads the file at path as a scenario.
@@ -97,7 +104,7 @@ func (s *session) addUserRegression(ctx context.Context, path string) error {
 		return fmt.Errorf("%s has no cluster, stream, load, application or fault, so it cannot reproduce a bug", path)
 	}
 	p := f.plan
-	p.Name = "own-" + strings.TrimSuffix(filepath.Base(path), filepath.Ext(path))
+	p.Name = userRegressionPrefix + strings.TrimSuffix(filepath.Base(path), filepath.Ext(path))
 	p.Mutant = "" // test the run's build, not one with a deliberate bug
 	p.Family = regressions.UserFamily
 	if _, taken := s.userRegressions[p.Name]; taken {

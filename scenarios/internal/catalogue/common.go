@@ -9,6 +9,7 @@ package catalogue
 import (
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/unibus/unibus/faults"
@@ -38,9 +39,6 @@ const MinPollHz = 10.0
 
 // CoreRate is the number of messages per second that each core NATS client sends.
 const CoreRate = 10
-
-// ChartHz is the health polling rate for scenarios in which only the report uses the polls.
-const ChartHz = 3
 
 // Limits for builds with fast failover. For comparison, an election that waits for nats-server's election timeout
 // takes 4 to 9 s.
@@ -156,10 +154,14 @@ func RefusesWrites(id, text string, w check.Window) reports.Claim {
 		check.NoAck{Window: w, MinAttempts: 30, MaxSilenceSeconds: MaxResponseWait.Seconds()})
 }
 
-// NeverReady claims that c.Nodes never report ready during c.Window.
+// NeverReady claims that c.Nodes never report ready during c.Window. If c demands a reason, NeverReady adds that to
+// the text, because a failure quotes the text as what was expected.
 func NeverReady(id, text string, c check.HealthCheck) reports.Claim {
 	c.Probe = "ready"
 	c.Want = check.WantNever200
 	c.MinHz = MinPollHz
+	if len(c.ReasonContains) > 0 {
+		text += ` Its answer gives the reason "` + strings.Join(c.ReasonContains, `" or "`) + `".`
+	}
 	return engine.Claim(id, text, c)
 }

@@ -29,7 +29,8 @@ var ErrBroken = errors.New("the disk is on fire")
 func Scenario(steps ...engine.Step) engine.Scenario {
 	return engine.Scenario{
 		Name: "example", Family: "example", Doc: "a test's own", Seconds: 1,
-		Needs: []cluster.Capability{cluster.CapLifecycle}, Steps: func(*engine.Plan) []engine.Step {
+		Observe: engine.Observe{ChecksProbe: func(cluster.NodeID, string) bool { return true }},
+		Needs:   []cluster.Capability{cluster.CapLifecycle}, Steps: func(*engine.Plan) []engine.Step {
 			return slices.Concat([]engine.Step{engine.Mark("begin")}, steps, []engine.Step{engine.Mark("end")})
 		},
 		Claims: func(*engine.Run) []reports.Claim {

@@ -32,7 +32,8 @@ func ForeignData() engine.Scenario {
 		Name: "foreign-data", Family: "foreign-data", Only: cluster.Membershipd, Seconds: 20,
 		Doc: "a node is started on another node's data directory: it refuses to run, and the other nodes keep " +
 			"accepting writes",
-		Needs: []cluster.Capability{cluster.CapLifecycle, cluster.CapStorage},
+		Needs:   []cluster.Capability{cluster.CapLifecycle, cluster.CapStorage},
+		Observe: engine.Observe{ChecksProbe: func(_ cluster.NodeID, probe string) bool { return probe == "live" }},
 		Steps: func(p *engine.Plan) []engine.Step {
 			ids := p.ShuffledNodes()
 			node, owner = ids[0], ids[1]

@@ -10,7 +10,6 @@ import (
 	"github.com/unibus/unibus/reports"
 	"github.com/unibus/unibus/reports/check"
 	"github.com/unibus/unibus/scenarios/engine"
-	"github.com/unibus/unibus/scenarios/internal/catalogue"
 	"github.com/unibus/unibus/scenarios/traffic"
 	"github.com/unibus/unibus/sut/cluster"
 )
@@ -29,7 +28,7 @@ func SeedImport() engine.Scenario {
 	return engine.Scenario{
 		Name: "seed-import", Family: "seed-import", Only: cluster.Membershipd, Seconds: 35,
 		Cluster: engine.Cluster{FirstAdmins: seedAdmins},
-		Observe: engine.Observe{HealthHz: catalogue.ChartHz},
+		Observe: engine.Observe{HealthHz: engine.ChartHz},
 		Doc: "nodes restart with the same seed file of initial administrators, after one administrator was disabled: " +
 			"the file is imported only once",
 		Needs: []cluster.Capability{cluster.CapLifecycle},

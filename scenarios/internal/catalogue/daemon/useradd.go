@@ -52,7 +52,7 @@ func userAdd(name, what string, needs []cluster.Capability, d time.Duration,
 	phases ...catalogue.FaultPhase) engine.Scenario {
 	return engine.Scenario{
 		Name: name, Family: "user-add", Only: cluster.Membershipd, Seconds: 45,
-		Observe: engine.Observe{HealthHz: catalogue.ChartHz},
+		Observe: engine.Observe{HealthHz: engine.ChartHz},
 		Doc: "clients add the same users through all nodes while " + what +
 			", and then without a quorum: each confirmed user exists once, has one key, and can log in on every node",
 		Needs: append([]cluster.Capability{cluster.CapLifecycle}, needs...),

@@ -12,7 +12,6 @@ import (
 	"github.com/unibus/unibus/reports/check"
 	"github.com/unibus/unibus/scenarios/engine"
 	"github.com/unibus/unibus/scenarios/internal/base/wording"
-	"github.com/unibus/unibus/scenarios/internal/catalogue"
 	"github.com/unibus/unibus/scenarios/traffic"
 	"github.com/unibus/unibus/sut/cluster"
 	"github.com/unibus/unibus/sut/cluster/observe"
@@ -70,7 +69,7 @@ func bitRot(name, what string, flags []string, damage func([]cluster.NodeID) []e
 		// Seconds is the expected duration. MinDensity keeps the traffic from being reduced, since it must fill blocks.
 		Name: name, Family: "damaged-data", Only: cluster.Membershipd, Seconds: 30,
 		Cluster: engine.Cluster{Flags: flags},
-		Observe: engine.Observe{MinDensity: 1, HealthHz: catalogue.ChartHz},
+		Observe: engine.Observe{MinDensity: 1, HealthHz: engine.ChartHz},
 		Doc:     what + ": both nodes repair their replicas, and no acknowledged message is lost",
 		Needs:   []cluster.Capability{cluster.CapLifecycle, cluster.CapStorage},
 		Steps: func(p *engine.Plan) []engine.Step {

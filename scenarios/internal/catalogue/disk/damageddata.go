@@ -28,7 +28,7 @@ func DamagedData() []engine.Scenario {
 func damagedNode(name, what string, damage faults.Damage) engine.Scenario {
 	return engine.Scenario{
 		Name: name, Family: "damaged-data", Only: cluster.Membershipd, Seconds: 30,
-		Observe: engine.Observe{MinDensity: 1, HealthHz: catalogue.ChartHz},
+		Observe: engine.Observe{MinDensity: 1, HealthHz: engine.ChartHz},
 		Doc: what + " the first message block of a stopped node, which then restarts and becomes leader: " +
 			"the node resyncs from its peers, and no acknowledged message is lost",
 		Needs: []cluster.Capability{cluster.CapLifecycle, cluster.CapStorage},
@@ -69,7 +69,7 @@ func damagedPair() engine.Scenario {
 	}
 	return engine.Scenario{
 		Name: "damaged-two", Family: "damaged-data", Only: cluster.Membershipd, Seconds: 30,
-		Observe: engine.Observe{MinDensity: 1, HealthHz: catalogue.ChartHz},
+		Observe: engine.Observe{MinDensity: 1, HealthHz: engine.ChartHz},
 		Doc: "all nodes are killed, and a bit is flipped in one stream's first block on one node and in another stream's " +
 			"last block on a second node: all replicas of both streams end up with every acknowledged message",
 		Needs: []cluster.Capability{cluster.CapLifecycle, cluster.CapStorage},

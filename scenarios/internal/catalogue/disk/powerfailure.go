@@ -37,7 +37,7 @@ func powerFailure() engine.Scenario {
 	return engine.Scenario{
 		Name: "power-failure", Family: "power-failure", Only: cluster.Membershipd, Seconds: 45,
 		Cluster: engine.Cluster{PowerFS: true, Sync: "always"},
-		Observe: engine.Observe{HealthHz: catalogue.ChartHz, MinDensity: 1},
+		Observe: engine.Observe{HealthHz: engine.ChartHz, MinDensity: 1},
 		Doc:     "all nodes lose power at the same moment, and with it their unsynced data: no acknowledged write is lost",
 		Needs:   []cluster.Capability{cluster.CapLifecycle, cluster.CapPowerFail},
 		Steps: func(p *engine.Plan) []engine.Step {
@@ -73,7 +73,7 @@ func powerFailureControl() engine.Scenario {
 		Name: "power-failure-control", Family: "power-failure", Seconds: 65,
 		Cluster: engine.Cluster{PowerFS: true, Sync: longInterval},
 		Mode:    engine.Mode{NegativeControl: true},
-		Observe: engine.Observe{HealthHz: catalogue.ChartHz},
+		Observe: engine.Observe{HealthHz: engine.ChartHz},
 		Doc: "negative control: when all nodes lose power, plain nats-server, which syncs only at an interval, must " +
 			"lose acknowledged messages",
 		Needs: []cluster.Capability{cluster.CapLifecycle, cluster.CapPowerFail},

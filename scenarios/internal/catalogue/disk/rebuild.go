@@ -32,7 +32,7 @@ func RebuildInTurn() engine.Scenario {
 	return engine.Scenario{
 		Name: "rebuild-in-turn", Family: "rebuild", Only: cluster.Membershipd, Seconds: 90,
 		Cluster: engine.Cluster{PowerFS: true},
-		Observe: engine.Observe{MinDensity: 1, HealthHz: catalogue.ChartHz},
+		Observe: engine.Observe{MinDensity: 1, HealthHz: engine.ChartHz},
 		Doc: "each node in turn is rebuilt from an empty disk as soon as every /healthz returns 200, with a stream that is " +
 			"slow to resync: no acknowledged message is lost",
 		Needs: []cluster.Capability{cluster.CapLifecycle, cluster.CapStorage, cluster.CapDiskFaults},

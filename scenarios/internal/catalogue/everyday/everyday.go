@@ -12,7 +12,6 @@ import (
 
 	"github.com/unibus/unibus/reports"
 	"github.com/unibus/unibus/scenarios/engine"
-	"github.com/unibus/unibus/scenarios/internal/catalogue"
 	"github.com/unibus/unibus/scenarios/workload"
 	"github.com/unibus/unibus/sut/cluster"
 )
@@ -60,7 +59,7 @@ func scenario(name, faultList string, phases func(nodes []cluster.NodeID) []phas
 		Load:    engine.Exclusive,
 		Cluster: engine.Cluster{ServerSettings: defaultTimeouts()},
 		Observe: engine.Observe{
-			HealthHz:        catalogue.ChartHz,
+			HealthHz:        engine.ChartHz,
 			ConvergeTimeout: recoveryTimeout,
 			// The replicas of this bucket may differ: each expires messages by its own timer and then evicts different
 			// ones.

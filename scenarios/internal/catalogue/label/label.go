@@ -10,6 +10,7 @@ import (
 // Labels other than scenario names and family names.
 const (
 	Founding       = "founding"        // the core scenarios; see CoreFamilies
+	Default        = "default"         // all that are not nightly; only 'chaos run' knows this word
 	Nightly        = "nightly"         // runs only when it is named, and in full runs
 	ClientFailover = "client-failover" // another label for the family dataplane-failover
 	Scenario       = "scenario:"       // prefix, followed by the scenario's name

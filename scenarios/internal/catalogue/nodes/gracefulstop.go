@@ -26,7 +26,7 @@ func GracefulStop() engine.Scenario {
 	var phases []catalogue.FaultPhase
 	return engine.Scenario{
 		Name: "graceful-stop", Family: "graceful-stop", Seconds: 25,
-		Observe: engine.Observe{HealthHz: catalogue.ChartHz},
+		Observe: engine.Observe{HealthHz: engine.ChartHz},
 		Doc: "each node is stopped with SIGTERM under load: no message that a server accepted is lost, not even a core " +
 			"NATS message",
 		Needs: []cluster.Capability{cluster.CapLifecycle},

@@ -148,7 +148,7 @@ func (c scriptCluster) scenario() engine.Scenario {
 		Doc:   "scripts that reproduce fixed bugs run against the binary, " + c.doc + ": no fixed bug has returned",
 		Needs: []cluster.Capability{cluster.CapLifecycle}, Steps: c.steps, Claims: c.claims,
 		Cluster: engine.Cluster{Sync: "always"},
-		Observe: engine.Observe{Unsampled: true},
+		Observe: engine.Observe{Unsampled: true, RecordsAllFaults: true},
 	}
 	if c.syncInterval > 0 {
 		s.Cluster.Sync = c.syncInterval.String()

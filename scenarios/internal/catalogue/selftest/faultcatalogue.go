@@ -83,7 +83,7 @@ func NoopFaults() engine.Scenario {
 	return engine.Scenario{
 		Name: "noop-faults", Family: "noop-faults", Seconds: 100,
 		Cluster: engine.Cluster{PowerFS: true},
-		Observe: engine.Observe{HealthHz: catalogue.ChartHz},
+		Observe: engine.Observe{HealthHz: engine.ChartHz},
 		Doc: "negative control: the probes of each basic fault run without the fault being injected, and must report " +
 			"it as not active",
 		Needs: []cluster.Capability{cluster.CapLifecycle, cluster.CapPartition},

@@ -12,8 +12,10 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+	"unicode/utf8"
 
 	"github.com/unibus/unibus/reports/history"
+	"github.com/unibus/unibus/reports/text"
 	"github.com/unibus/unibus/scenarios/internal/clients/wire"
 	"github.com/unibus/unibus/scenarios/workload"
 	"github.com/unibus/unibus/sut/base/await"
@@ -23,7 +25,7 @@ import (
 // Settings of the sampler.
 const (
 	sampleTimeout  = time.Second
-	sampleBody     = 300 // bytes of an answer that are kept
+	sampleBody     = 300 // characters of an answer that are kept
 	sampleInFlight = 3   // seconds' worth of samples that one probe may have out
 	// A connection costs more than a poll, so polls share one. After redialEvery they dial again, and
 	// notice a node that accepts no more connections.
@@ -38,13 +40,18 @@ const (
 // Health polls the health endpoints of every node at a fixed rate, and logs in to each node once a
 // second. A node that hangs delays no other node, and not its own next poll.
 type Health struct {
-	Hz float64 // samples a second of each probe of each node
+	Hz func(node cluster.NodeID, probe string) float64 // samples a second; see [Uniform]
 
 	user atomic.Pointer[workload.Identity] // that logs in; nil for the harness's own
 	workload.Group
 }
 
 var _ workload.Workload = (*Health)(nil)
+
+// Uniform returns a [Health.Hz] that is the same for all endpoints.
+func Uniform(hz float64) func(cluster.NodeID, string) float64 {
+	return func(cluster.NodeID, string) float64 { return hz }
+}
 
 // Name implements Workload.
 func (w *Health) Name() string { return "health sampler" }
@@ -126,7 +133,7 @@ func (w *Health) probes(e *workload.Env, cl *http.Client, n cluster.Node) (probe
 	ep := n.Endpoints()
 	for _, x := range [][2]string{{"live", ep.Live}, {"ready", ep.Ready}, {"traffic", ep.Traffic}} {
 		if url := x[1]; url != "" {
-			probes = append(probes, probe{string(n.ID()), x[0], w.Hz, sampleTimeout,
+			probes = append(probes, probe{string(n.ID()), x[0], w.Hz(n.ID(), x[0]), sampleTimeout,
 				func(ctx context.Context) (int, []byte, error) { return fetch(ctx, cl, url) }})
 		}
 	}
@@ -177,7 +184,7 @@ func (p probe) ask(ctx context.Context, rec *history.Recorder) (h history.Health
 		h.Reason = "no answer: " + describe(ctx, err)
 		return h, p.name != history.ProbeLogin || !unreachable(err)
 	}
-	h.Code, h.Reason = code, strings.TrimSpace(string(body))
+	h.Code, h.Reason = code, text.Ellipsis(strings.TrimSpace(string(body)), sampleBody)
 	return h, true
 }
 
@@ -229,7 +236,7 @@ func fetch(ctx context.Context, cl *http.Client, url string) (int, []byte, error
 		return 0, nil, err
 	}
 	defer func() { _ = resp.Body.Close() }() // read-only
-	body, err := io.ReadAll(io.LimitReader(resp.Body, sampleBody))
+	body, err := io.ReadAll(io.LimitReader(resp.Body, utf8.UTFMax*(sampleBody+1)))
 	return resp.StatusCode, body, err
 }
 

@@ -74,7 +74,7 @@ func TestHealth(t *testing.T) {
 		t.Fatal(err)
 	}
 	e := &workload.Env{Cluster: c, Recorder: rec}
-	w := &sampler.Health{Hz: 12}
+	w := &sampler.Health{Hz: sampler.Uniform(12)}
 	if err := w.Setup(t.Context(), e); err != nil {
 		t.Fatal(err)
 	}
@@ -144,7 +144,7 @@ func TestHealthOfANodeThatJoins(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if err := (&sampler.Health{Hz: 50}).Run(ctx, &workload.Env{Cluster: c, Recorder: rec}); err != nil {
+	if err := (&sampler.Health{Hz: sampler.Uniform(50)}).Run(ctx, &workload.Env{Cluster: c, Recorder: rec}); err != nil {
 		t.Fatal(err)
 	}
 	if !errors.Is(ctx.Err(), context.Canceled) {
