@@ -236,7 +236,7 @@ func (e *enforcer) handleRemoval(r request) {
 	switch {
 	case stage == Serving:
 		r.Proceed()
-	case replica.Leads():
+	case r.AnswersFor(r.name.stream):
 		r.refuse(stage.Explain())
 	}
 }
@@ -274,7 +274,7 @@ func (e *enforcer) handleInfo(ctx context.Context, r request) {
 	}
 	replica, ok := seam.FindStream(e.srv, r.name.account, r.name.stream)
 	switch {
-	case ok && replica.Leads():
+	case ok && r.AnswersFor(r.name.stream):
 		go func() {
 			body, _ := json.Marshal(Settlement{Enforced: true, Settled: e.settle(ctx, r.name, replica)}) // cannot fail
 			r.Respond(body)

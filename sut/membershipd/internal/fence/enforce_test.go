@@ -3,6 +3,7 @@ package fence_test
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"strings"
 	"testing"
@@ -13,6 +14,7 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"github.com/unibus/unibus/sut/membershipd/internal/fence"
+	"github.com/unibus/unibus/sut/membershipd/internal/seam"
 	"github.com/unibus/unibus/sut/membershipd/internal/servertest"
 )
 
@@ -24,6 +26,9 @@ type cluster struct {
 	t      *testing.T
 	config jetstream.StreamConfig // of the stream without a fence
 	stream jetstream.Stream
+
+	servers []*server.Server
+	options []*server.Options // of each server
 }
 
 func must(t *testing.T, err error) {
@@ -36,13 +41,15 @@ func must(t *testing.T, err error) {
 func start(t *testing.T, replicas int) cluster {
 	t.Helper()
 	var servers []*server.Server
-	for _, options := range servertest.Cluster(t, 3, "") {
+	all := servertest.Cluster(t, 3, "")
+	for _, options := range all {
 		options.SyncAlways = true // so that publishes queue up
 		servers = append(servers, servertest.Start(t, options))
 	}
 	servertest.WaitForRoutes(t, servers)
 	c := cluster{JetStream: servertest.JetStream(t, servertest.Connect(t, servers[0])), t: t,
-		config: jetstream.StreamConfig{Name: name, Subjects: []string{"s"}, Replicas: replicas}}
+		config: jetstream.StreamConfig{Name: name, Subjects: []string{"s"}, Replicas: replicas},
+		servers: servers, options: all}
 	for _, srv := range servers {
 		must(t, fence.Enforce(t.Context(), srv))
 	}
@@ -191,6 +198,42 @@ func TestASettledStreamHasAllThatItAcknowledges(t *testing.T) {
 			}
 			t.Logf("the last publish that was refused: %v", refusal)
 		})
+	}
+}
+
+// A replica that has just been read from disk has no Raft node, like the only replica of a stream. Its fence may have
+// been lifted meanwhile, and the real leader gets the same request. So its refusal of a deletion could be false.
+func TestARestartedReplicaDoesNotAnswerForTheLeader(t *testing.T) {
+	t.Parallel()
+	c := start(t, 3)
+	c.setFence(fence.Stamp{Stage: fence.Restoring, Frozen: true})
+	servertest.WaitUntil(t, "the replica is fenced", func() bool {
+		replica, ok := seam.FindStream(c.servers[0], server.DEFAULT_GLOBAL_ACCOUNT, name)
+		return ok && replica.Config().Description != ""
+	})
+	for _, srv := range c.servers {
+		srv.Shutdown()
+		srv.WaitForShutdown()
+	}
+	alone := servertest.Start(t, c.options[0])
+	must(t, fence.Enforce(t.Context(), alone))
+	nc := servertest.Connect(t, alone)
+
+	const silence = time.Second
+	for api, purpose := range map[string]fence.Purpose{"MSG.DELETE": "", "PURGE": "", "INFO": fence.Settle} {
+		request := &nats.Msg{Subject: "$JS.API.STREAM." + api + "." + name, Header: nats.Header{}}
+		if purpose != "" {
+			request.Header.Set(fence.Header, string(purpose))
+		}
+		reply, err := nc.RequestMsg(request, silence)
+		if errors.Is(err, nats.ErrTimeout) {
+			continue
+		}
+		must(t, err)
+		// After some seconds, the server itself says that it has no meta leader.
+		if !strings.Contains(string(reply.Data), server.NewJSClusterNotAvailError().Description) {
+			t.Errorf("%s: the replica responds with %s", api, reply.Data)
+		}
 	}
 }
 

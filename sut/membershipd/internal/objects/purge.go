@@ -78,6 +78,10 @@ func (b *Bucket) Purge(c *seam.Call) {
 		c.Proceed()
 		return
 	}
+	// A replica that is still starting must not answer from its outdated records. The server would ignore the request.
+	if b.replica.Node() == nil && !c.AnswersFor(c.Stream()) {
+		return
+	}
 	p := &purgeRequest{call: c, subject: request.Subject, size: int64(len(c.Body)), arrivedAt: time.Now()}
 	if refusal := b.reserve(p.size); refusal != nil { // limits the memory of waiting requests
 		c.Refuse(refusal)

@@ -41,6 +41,13 @@ func (c *Call) Stream() string { return c.Subject[strings.LastIndexByte(c.Subjec
 // Header returns the value of one of the request's headers, or "".
 func (c *Call) Header(name string) string { return Header(c.header, name) }
 
+// AnswersFor reports whether this node responds to requests for a stream's leader. It asks the stream's assignment, as
+// the server does: a replica that has just been read from disk has no Raft node, and so looks like the only replica.
+// A new leader counts only once it has applied its Raft log.
+func (c *Call) AnswersFor(stream string) bool {
+	return !c.srv.JetStreamIsClustered() || c.Account.JetStreamIsStreamLeader(stream)
+}
+
 // Respond answers the request in place of the server. Only the node that would have responded may call it.
 func (c *Call) Respond(body []byte) {
 	// A nil account stands for the system account, which imports the reply subject.

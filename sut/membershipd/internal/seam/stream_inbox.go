@@ -102,7 +102,8 @@ func (m Machine) ProposalBarrier() (passed func() bool) {
 // Term returns the Raft term of the last leader change that this replica has processed.
 func (m Machine) Term() uint64 { return streamTerm.readLocked(streamLock, m.stream) }
 
-// Leads reports whether this replica accepts writes: it is the stream leader, or the stream has no Raft log.
+// Leads reports whether this replica accepts writes: it is the stream leader, or the stream has no Raft log. It is
+// also true for a replica that is still starting, so an API handler needs [Call.AnswersFor] instead.
 func (m Machine) Leads() bool { return !streamIsClustered(m.stream) || streamIsLeader(m.stream) }
 
 // Reply returns the reply subject. It is empty if the client wants no response, or a hook has already responded.

@@ -88,7 +88,7 @@ func Start(ctx context.Context, tasks *sync.WaitGroup, cfg Config) error {
 
 func (s *service) handle(ctx context.Context, call *seam.Call) {
 	// Do not pass the request on: this node could become the leader before the server repeats the check.
-	if !s.leads(call) {
+	if !call.AnswersFor(call.Stream()) {
 		return
 	}
 	stream, request, refusal := s.validate(call)
@@ -100,11 +100,6 @@ func (s *service) handle(ctx context.Context, call *seam.Call) {
 	if !s.spawn(ctx, func() { job.run(ctx) }) {
 		call.RefuseSnapshot(server.NewJSStreamSnapshotError(errNodeStops))
 	}
-}
-
-// leads reports whether this node answers for the stream. A new leader counts only once it has applied its Raft log.
-func (s *service) leads(call *seam.Call) bool {
-	return !s.Server.JetStreamIsClustered() || call.Account.JetStreamIsStreamLeader(call.Stream())
 }
 
 // spawn runs f in the background, unless ctx has ended.
@@ -147,7 +142,7 @@ func (j *job) run(ctx context.Context) {
 	pins := newPins(j.stream, filepath.Join(j.storeDir, account), j.Keys.NewBlockReader(account, name), log)
 	defer pins.release()
 	view, err := pins.takeView()
-	if err == nil && !j.leads(j.call) {
+	if err == nil && !j.call.AnswersFor(j.call.Stream()) {
 		err = errNotLeader // a follower may be in the middle of a catch-up, with only some of the messages
 	}
 	if err != nil {
