@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"time"
 )
 
 // This file compares what a stream or a backup holds with a history. All properties come down to one rule: each item
@@ -35,13 +36,13 @@ type violation struct {
 	problem   problem
 	item, got string
 	want      []string
-	// refused counts the item's requests that were answered with an error. If an item is lost although a removal was
-	// refused, suspect that the server executed the removal anyway.
-	refused int
+	// refusals describes the item's requests that were answered with an error. If an item is lost although a removal
+	// was refused, suspect that the server executed the removal anyway.
+	refusals []string
 }
 
 func (v violation) String() string {
-	return fmt.Sprintf("%s is %q, want one of %q (refused requests: %d)", v.item, v.got, v.want, v.refused)
+	return fmt.Sprintf("%s is %q, want one of %q (refused requests: %q)", v.item, v.got, v.want, v.refusals)
 }
 
 // check returns the items for which none of the copies has a value that the history allows during p. It needs at
@@ -68,7 +69,7 @@ func check(h history, p period, copies ...contents) []violation {
 		v := violation{problem: wrongValue, item: item, got: items[item], want: want}
 		for _, r := range requests {
 			if r.outcome == refused {
-				v.refused++
+				v.refusals = append(v.refusals, fmt.Sprintf("%s at %v: %v", r.target, time.Duration(r.start), r.err))
 			}
 		}
 		wasWritten := slices.ContainsFunc(byTarget[item], func(r request) bool {

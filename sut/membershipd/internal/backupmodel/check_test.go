@@ -18,9 +18,10 @@ func TestCheck(t *testing.T) {
 	put := func(value string) request { return request{target: "k", value: value, aliases: []string{"subject"}} }
 	a, b, c := put("a"), put("b"), put("c")
 	purge := request{action: erase, target: "subject"}
+	acked := request{action: ack, target: "k"}
 	none, hasA, hasB := contents{}, contents{"k": "a"}, contents{"k": "b"}
 	during := period{100, 200}
-	restored := func(h ...request) history { return history(h).restoredFrom(history{a}, changeover{30, 60}) }
+	restored := func(h ...request) history { return history(h).restoredFrom(history{a}, 10, changeover{30, 60}) }
 	overwritten := history{a.at(0, confirmed), b.at(10, confirmed), c.at(20, confirmed)}.withRevisions(2)
 
 	for _, test := range []struct {
@@ -45,6 +46,8 @@ func TestCheck(t *testing.T) {
 		{"unanswered purge", history{a.at(0, confirmed), purge.at(10, unknown)}, []contents{none, hasA}, hasB, wrongValue},
 		{"write to the old stream", restored(b.at(10, confirmed)), []contents{hasA}, hasB, wrongValue},
 		{"purge of the old stream", restored(purge.at(10, confirmed)), []contents{hasA}, none, lost},
+		{"ack during the backup", restored(acked.at(5, confirmed)), []contents{none, hasA}, hasB, wrongValue},
+		{"ack after the backup", restored(acked.at(15, confirmed)), []contents{hasA}, none, lost},
 		{"write during the changeover", restored(b.at(40, confirmed)), []contents{hasA, hasB}, none, lost},
 		{"write to the restored stream", restored(b.at(70, confirmed)), []contents{hasB}, hasA, wrongValue},
 		{"purge of the restored stream", restored(purge.at(70, confirmed)), []contents{none}, hasA, resurrected},

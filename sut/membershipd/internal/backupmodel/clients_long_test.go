@@ -194,8 +194,8 @@ func (c *client) publishAsync(writes []request) {
 				c.lastSeq.Store(int64(ack.Sequence))
 				w.aliases = append(w.aliases, sequenceAlias(ack.Sequence))
 				c.add(w, confirmed)
-			case err := <-future.Err():
-				c.add(w, outcomeOf(err))
+			case w.err = <-future.Err():
+				c.add(w, outcomeOf(w.err))
 			}
 		})
 	}
@@ -224,9 +224,9 @@ func (c *client) erase(ctx context.Context, target, endpoint, body string) {
 		return
 	}
 	r := request{action: erase, target: target, start: now()}
-	_, err := callAPI(ctx, c.js, endpoint+c.name, body)
-	c.add(r, outcomeOfBroadcast(err))
-	c.removed[target] = err == nil
+	_, r.err = callAPI(ctx, c.js, endpoint+c.name, body)
+	c.add(r, outcomeOfBroadcast(r.err))
+	c.removed[target] = r.err == nil
 }
 
 func (c *client) deleteMessage(ctx context.Context) {

@@ -53,6 +53,7 @@ type request struct {
 	aliases    []string
 	start, end instant
 	outcome    outcome
+	err        error // explains a refusal in a violation
 }
 
 // A history is a list of requests to one stream, in any order.
@@ -77,8 +78,8 @@ type changeover struct {
 }
 
 // restoredFrom returns the history of a restored stream: the writes in the backup, in their order, followed by the
-// requests in h that the restored stream may have received.
-func (h history) restoredFrom(backup history, c changeover) history {
+// requests in h that the restored stream may have received. savedBy is the end of the backup command.
+func (h history) restoredFrom(backup history, savedBy instant, c changeover) history {
 	var restored history
 	for i, r := range backup {
 		r.outcome = confirmed
@@ -86,7 +87,10 @@ func (h history) restoredFrom(backup history, c changeover) history {
 		r.end = r.start
 		restored = append(restored, r)
 	}
-	since := slices.DeleteFunc(slices.Clone(h), func(r request) bool { return r.end < c.lastOld })
+	// A work queue removes a message some time after its ack. So the backup may have both, and the restored queue then
+	// removes the message.
+	mayBeSaved := func(r request) bool { return r.action == ack && r.start < savedBy }
+	since := slices.DeleteFunc(slices.Clone(h), func(r request) bool { return r.end < c.lastOld && !mayBeSaved(r) })
 	return append(restored, since.unsure(func(r request) bool { return r.start < c.firstRestored })...)
 }
 

@@ -68,7 +68,8 @@ func (r *round) backup() {
 func (r *round) restore() {
 	r.createStreams(r.dev.cluster)
 	r.startClients()
-	must(r.t, r.run(noFault, r.backupArgs()...).err)
+	backup := r.run(noFault, r.backupArgs()...)
+	must(r.t, backup.err)
 	r.stopClients()
 	for _, s := range r.streams {
 		retry(r.t, "delete "+s.name, func(ctx context.Context) error {
@@ -86,7 +87,8 @@ func (r *round) restore() {
 	r.stopClients()
 	saved := readBackup(r.t, r.backupFile())
 	for _, s := range r.streams {
-		r.wantStream(r.dev.cluster, s, s.history().restoredFrom(s.writesIn(saved[s.name]), changeover{deleted, deleted}))
+		h := s.history().restoredFrom(s.writesIn(saved[s.name]), backup.to, changeover{deleted, deleted})
+		r.wantStream(r.dev.cluster, s, h)
 	}
 }
 
@@ -95,7 +97,8 @@ func (r *round) replace() {
 	r.createStreams(r.dev.cluster)
 	r.setMarker(savedMarker)
 	r.startClients()
-	must(r.t, r.run(noFault, r.backupArgs()...).err)
+	backup := r.run(noFault, r.backupArgs()...)
+	must(r.t, backup.err)
 	r.setMarker(oldMarker)
 	var watchers []func() changeover
 	for _, s := range r.streams {
@@ -128,7 +131,7 @@ func (r *round) replace() {
 			r.t.Errorf("%v is in no replaced-TIME.tar", s)
 			continue
 		}
-		live := r.wantStream(r.dev.cluster, s, s.history().restoredFrom(s.writesIn(saved[s.name]), c))
+		live := r.wantStream(r.dev.cluster, s, s.history().restoredFrom(s.writesIn(saved[s.name]), backup.to, c))
 		writes := s.history().unsure(isRemoval)
 		r.report(s, "in replaced-TIME.tar", s.check(writes, period{c.lastOld, c.firstRestored}, replaced[s.name]...))
 		// Neither check requires the writes that were confirmed during the changeover. They must be in either place.
