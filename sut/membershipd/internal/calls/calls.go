@@ -148,6 +148,7 @@ func (g *Guard) Start(ctx context.Context, tasks *sync.WaitGroup, sys *nats.Conn
 	g.assigner.Store(assigner)
 	g.sysConn.Store(sys)
 	g.measureStorageLimits()
+	g.filterSends()
 	m := &assignmentMonitor{Guard: g, js: assigner, raft: raft, sys: sys, self: g.srv.NodeName()}
 	tasks.Go(func() { m.run(ctx, nodeHealthy) })
 	tasks.Go(func() { g.tickStreams(ctx, assigner) })

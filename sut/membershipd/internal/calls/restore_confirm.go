@@ -86,8 +86,13 @@ func (g *Guard) respondOnceDurable(name streamName, s *stream, node server.RaftN
 		}
 		_ = answer.Send(g.srv) // fails only if the server is shutting down
 	})
+	g.filterSends() // another node can hand a restore to this one before Start has run
+}
+
+// filterSends installs the filter for the server's own messages.
+func (g *Guard) filterSends() {
 	// nats-server answers a restore with the response type of a stream creation.
-	seam.WithholdResponses(g.srv, server.JSApiStreamCreateResponseType, g.withholdRestoreResponse)
+	seam.FilterSends(g.srv, server.JSApiStreamCreateResponseType, g.withholdRestoreResponse)
 }
 
 // awaitDurable waits for the three conditions at the top of this file.

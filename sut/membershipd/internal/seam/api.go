@@ -10,9 +10,9 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 )
 
-// This file intercepts requests to the JetStream API and the server's responses. The server dispatches each request to
-// an internal subscription. Intercept replaces that subscription with one that calls our handler first, so repeated
-// calls for a subject build a chain that ends in the server's handler.
+// This file intercepts requests to the JetStream API. The server dispatches each request to an internal subscription.
+// Intercept replaces that subscription with one that calls our handler first, so repeated calls for a subject build a
+// chain that ends in the server's handler.
 //
 // The subscriptions are kept in a sublist, the server's subject tree: each level maps a token to a node, which has
 // subscriptions and the next level. An expression such as *subHandler.of(s) is a private field of the server's value s
@@ -181,37 +181,3 @@ func (h msgHandler) precededBy(handle func(*Call), srv *server.Server) msgHandle
 			header: info.header, sender: info.sender, next: next})
 	}
 }
-
-// An APIResponse is a response of the JetStream API to a client.
-type APIResponse struct {
-	Account       *server.Account
-	Subject, Body string
-}
-
-// Send sends a response that was withheld by [WithholdResponses].
-func (a APIResponse) Send(srv *server.Server) error {
-	return sendInternalAccountMsg(srv, a.Account, a.Subject, a.Body)
-}
-
-// WithholdResponses calls withhold for each API response of the given type, such as
-// server.JSApiStreamCreateResponseType. If withhold returns true, the server does not send the response. withhold runs
-// under the lock of the server's send queue, so it must not block or call the server. It replaces the function of any
-// earlier call, whatever its type.
-func WithholdResponses(srv *server.Server, kind string, withhold func(APIResponse) bool) {
-	queue, ok := serverQueues.of(srv).Load(sendQueueName)
-	if !ok {
-		return // the server is shutting down
-	}
-	prefix := fmt.Sprintf(`{"type":%q`, kind)
-	sendQueue.setFilter(pointerIn[ipQueue[*pubMsg]](queue), func(m *pubMsg) bool {
-		text, _ := (*sendBody.of(m)).(string)
-		sender := *sendClient.of(m)
-		if !strings.HasPrefix(text, prefix) || sender == nil {
-			return false
-		}
-		return withhold(APIResponse{Account: *clientAccount.of(sender), Subject: *sendSubject.of(m), Body: text})
-	})
-}
-
-// sendQueueName is the name under which the server registers the queue of its outgoing internal messages.
-const sendQueueName = "System sendQ"
