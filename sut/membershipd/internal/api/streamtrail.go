@@ -37,8 +37,9 @@ const (
 	// subjectTemporary tells all nodes, in account CONTROL, of a consumer that is not durable.
 	subjectTemporary = "unibus.internal.temporary"
 	temporaryDelay   = time.Second // until all nodes know
-	maxTemporary     = 10_000      // names that a node remembers
-	maxVerb          = 64          // bytes of a subject that have the verb
+	announceInterval = temporaryDelay / 4
+	maxTemporary     = 10_000 // names that a node remembers
+	maxVerb          = 64     // bytes of a subject that have the verb
 )
 
 // streamActions are the requests to JetStream that are recorded, by the verb in their subject.
@@ -53,7 +54,7 @@ var streamActions = map[string]string{
 // very moment, the record is missing.
 //
 // Many programs create a consumer for a moment. When one is deleted, nats-server does not tell whether
-// it was durable. So the nodes tell each other the names of the others.
+// it was durable. So the nodes tell each other the names of the others, unless they are already gone again.
 type StreamTrail struct {
 	Trail  *Trail
 	Holder func(key string) (user string, ok bool)
@@ -86,26 +87,40 @@ func (s *StreamTrail) Run(ctx context.Context, bus *nats.Conn) error {
 type streamChange struct {
 	control.AuditRecord
 
-	id string
+	id        string
+	temporary bool // it creates a consumer that is not durable, and so gets no record
 }
 
 // sift passes on the reports that may need a record, until ctx ends. It runs ahead of write, whose pauses would keep
 // the other nodes from hearing of temporary consumers in time.
 func (s *StreamTrail) sift(ctx context.Context, reports <-chan *nats.Msg, changes chan<- streamChange) {
 	defer close(changes)
+	unannounced := map[string]bool{} // temporary consumers that only this node knows
+	var announce <-chan time.Time    // nil while there are none
 	for {
 		select {
 		case <-ctx.Done():
 			return
+		case <-announce:
+			for name := range unannounced {
+				_ = s.Trail.js.NC.Publish(subjectTemporary, []byte(name)) // without it, the trail has a line too many
+			}
+			clear(unannounced)
+			announce = nil
 		case m := <-reports:
-			r, id, ok := s.record(m.Data)
-			if !ok {
-				continue
+			switch c, ok := s.record(m.Data); {
+			case !ok:
+			case c.temporary:
+				unannounced[c.Name] = true
+				if announce == nil {
+					announce = time.After(announceInterval)
+				}
+			case c.What == deleteConsumer && unannounced[c.Name]:
+				delete(unannounced, c.Name)
+			case c.What == deleteConsumer && s.forget(c.Name): // it was a temporary one
+			default:
+				changes <- c
 			}
-			if r.What == deleteConsumer && s.forget(r.Name) {
-				continue // it was a temporary one
-			}
-			changes <- streamChange{r, id}
 		}
 	}
 }
@@ -206,27 +221,24 @@ func decodeReport(text []byte) (report server.JSAPIAudit, what string, object []
 	return report, streamActions[verb[0]+"."+verb[1]], object, got
 }
 
-// record reads a report. Requests that failed or changed nothing make no record.
-func (s *StreamTrail) record(text []byte) (r control.AuditRecord, id string, ok bool) {
+// record reads a report. It returns false for a request that has failed or changed nothing.
+func (s *StreamTrail) record(text []byte) (c streamChange, ok bool) {
 	report, what, object, got := decodeReport(text)
 	if len(object) == 0 {
-		return r, "", false
+		return c, false
 	}
-	r = control.AuditRecord{Who: report.Client.User, What: what, When: report.Time, Node: report.Server,
-		Bucket: trailStreams, Name: object[0]}
+	c = streamChange{id: report.ID, AuditRecord: control.AuditRecord{Who: report.Client.User, What: what,
+		When: report.Time, Node: report.Server, Bucket: trailStreams, Name: object[0]}}
 	changed := true
 	switch what {
 	case "streams.create":
 		changed = got.DidCreate
 	case "consumers.create":
-		r.Bucket, r.Name = trailConsumers, object[0]+"."+got.Name
-		changed = got.Config.Durable != "" && report.Time.Sub(got.Created) < streamInterval
-		if got.Config.Durable == "" {
-			_ = s.Trail.js.NC.Publish(subjectTemporary, []byte(r.Name)) // without it, the trail has a line too many
-		}
+		c.Bucket, c.Name, c.temporary = trailConsumers, object[0]+"."+got.Name, got.Config.Durable == ""
+		changed = c.temporary || report.Time.Sub(got.Created) < streamInterval
 	case deleteConsumer:
-		r.Bucket, r.Name = trailConsumers, strings.Join(object, ".")
+		c.Bucket, c.Name = trailConsumers, strings.Join(object, ".")
 	}
-	r.User, _ = s.Holder(r.Who)
-	return r, report.ID, changed
+	c.User, _ = s.Holder(c.Who)
+	return c, changed
 }

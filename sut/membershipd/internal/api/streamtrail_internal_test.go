@@ -12,6 +12,7 @@ import (
 	"github.com/nats-io/nats.go"
 
 	"github.com/unibus/unibus/sut/membershipd/control"
+	"github.com/unibus/unibus/sut/membershipd/internal/servertest"
 	"github.com/unibus/unibus/sut/membershipd/internal/streams"
 )
 
@@ -46,6 +47,38 @@ func TestTemporaryConsumerIsAnnouncedWhileADeletionWaits(t *testing.T) {
 	})
 }
 
+func TestOnlyATemporaryConsumerThatStaysIsAnnounced(t *testing.T) {
+	t.Parallel()
+	js := oneServer(t, false)
+	s := &StreamTrail{Trail: NewTrail(js, slog.New(slog.DiscardHandler), nil),
+		Holder: func(string) (string, bool) { return "", false }}
+	announced, err := js.NC.SubscribeSync(subjectTemporary)
+	if err != nil {
+		t.Fatal(err)
+	}
+	reports, changes := make(chan *nats.Msg, streamRecords), make(chan streamChange, streamRecords)
+	for _, r := range [][2]string{{"CREATE.S.brief", `{"name":"brief"}`}, {"DELETE.S.brief", `{}`},
+		{"CREATE.S.stays", `{"name":"stays"}`}, {"DELETE.S.durable", `{}`}} {
+		text, _ := json.Marshal(server.JSAPIAudit{Client: &server.ClientInfo{}, Subject: "$JS.API.CONSUMER." + r[0],
+			Response: r[1]})
+		reports <- &nats.Msg{Data: text}
+	}
+	var running sync.WaitGroup
+	t.Cleanup(running.Wait)
+	began := time.Now()
+	running.Go(func() { s.sift(t.Context(), reports, changes) })
+
+	c := <-changes
+	stalled := time.Since(began) >= announceInterval // the brief consumer may then be announced too
+	first, err := announced.NextMsg(servertest.WaitTimeout)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if !stalled && (c.Name != "S.durable" || string(first.Data) != "S.stays") {
+		t.Errorf("%s is recorded and %s is announced, want S.durable and S.stays", c.Name, first.Data)
+	}
+}
+
 func TestABurstOfChangesIsRecordedInOrderWithFewWrites(t *testing.T) {
 	t.Parallel()
 	js := oneServer(t, false)
@@ -56,7 +89,8 @@ func TestABurstOfChangesIsRecordedInOrderWithFewWrites(t *testing.T) {
 	changes := make(chan streamChange, count)
 	for i := range count {
 		name := strconv.Itoa(i)
-		changes <- streamChange{control.AuditRecord{What: "streams.purge", Bucket: trailStreams, Name: name}, name}
+		changes <- streamChange{id: name,
+			AuditRecord: control.AuditRecord{What: "streams.purge", Bucket: trailStreams, Name: name}}
 	}
 	close(changes)
 	(&StreamTrail{Trail: NewTrail(js, slog.New(slog.DiscardHandler), nil)}).write(t.Context(), changes)
@@ -85,10 +119,11 @@ func TestObjectTrafficLeavesRoomForOtherChanges(t *testing.T) {
 	}
 	changes := make(chan streamChange, 2*streamRecords+1)
 	for i := range 2 * streamRecords {
-		changes <- streamChange{control.AuditRecord{What: purgeStream, Bucket: trailStreams, Name: "OBJ_files"},
-			strconv.Itoa(i)}
+		changes <- streamChange{id: strconv.Itoa(i),
+			AuditRecord: control.AuditRecord{What: purgeStream, Bucket: trailStreams, Name: "OBJ_files"}}
 	}
-	changes <- streamChange{control.AuditRecord{What: "streams.delete", Bucket: trailStreams, Name: "ORDERS"}, "last"}
+	changes <- streamChange{id: "last",
+		AuditRecord: control.AuditRecord{What: "streams.delete", Bucket: trailStreams, Name: "ORDERS"}}
 	close(changes)
 	(&StreamTrail{Trail: NewTrail(js, slog.New(slog.DiscardHandler), nil)}).write(t.Context(), changes)
 
