@@ -4,6 +4,8 @@ import (
 	"cmp"
 	"slices"
 
+	"github.com/nats-io/nats-server/v2/server"
+
 	"github.com/unibus/unibus/sut/membershipd/internal/seam"
 	"github.com/unibus/unibus/sut/membershipd/internal/workaround"
 )
@@ -33,15 +35,18 @@ func (g *Guard) hookConsumerAssignments(hooks *seam.AssignmentHooks) {
 // It runs when the entry is committed, under the lock of the meta group's Raft node. Earlier entries may not be applied
 // yet, so it looks only at the entry, and leaves the stream and the consumer to the returned functions.
 func (g *Guard) planConsumerEntry(c seam.ConsumerEntry, self string) (before, after func()) {
-	// Service is set if the request came through an import, and is then the stream's account.
 	name := streamName{Account: cmp.Or(c.Client.Service, c.Client.Account), Stream: c.Stream}
 	assignedHere := slices.Contains(c.Group.Peers, self)
-	singleEphemeral := c.Config.Durable == "" && len(c.Group.Peers) == 1
+	var config server.ConsumerConfig
+	if assignedHere {
+		config = c.Config()
+	}
+	singleEphemeral := config.Durable == "" && len(c.Group.Peers) == 1
 	var mayLoseFilters, setsStart bool
 	var chosenStart uint64
 	switch {
 	case !assignedHere || !c.Assigned(): // the consumer runs elsewhere, or the entry removes it
-	case maySkipAtStart(c.Config) && singleEphemeral && g.workarounds.On(workaround.ConsumerStart):
+	case maySkipAtStart(config) && singleEphemeral && g.workarounds.On(workaround.ConsumerStart):
 		// The start is written into the log entry, so reserve room for it now. Its value can be chosen only once
 		// the earlier entries are applied.
 		setStart := c.ReserveStart()
@@ -51,7 +56,7 @@ func (g *Guard) planConsumerEntry(c seam.ConsumerEntry, self string) (before, af
 				chosenStart = s.setEphemeralStart(c, setStart)
 			}
 		}
-	case unfiltered(&c.Config) && g.workarounds.On(workaround.PendingRefiltered):
+	case unfiltered(&config) && g.workarounds.On(workaround.PendingRefiltered):
 		mayLoseFilters = true // the entry may update a consumer that has filters now
 		before = func() {
 			if s := g.openedStream(name); s != nil {
@@ -59,7 +64,7 @@ func (g *Guard) planConsumerEntry(c seam.ConsumerEntry, self string) (before, af
 			}
 		}
 	}
-	affectsStandIn := g.workarounds.On(workaround.InterestMoved) && (!assignedHere || isPaced(&c.Config))
+	affectsStandIn := g.workarounds.On(workaround.InterestMoved) && (!assignedHere || isPaced(&config))
 	if !mayLoseFilters && !setsStart && !affectsStandIn {
 		return before, nil
 	}

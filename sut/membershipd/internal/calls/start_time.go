@@ -40,7 +40,7 @@ func (g *Guard) fixConsumerStart(e seam.Event) {
 func (s *stream) setEphemeralStart(c seam.ConsumerEntry, setStart func(first uint64)) uint64 {
 	var exists bool
 	s.ledgers.WithConsumer(c.Name, func(seam.Ledger) { exists = true }) // called only if it runs here
-	first := s.seqAtTime(*c.Config.OptStartTime)
+	first := s.seqAtTime(*c.Config().OptStartTime)
 	if first == 0 || exists { // an update keeps its position
 		return 0
 	}

@@ -74,11 +74,14 @@ func (j *JetStream) OnConfigUpdates(meta server.RaftNode, f func(account string,
 
 // decodeUpdate returns a stream's account and new configuration, or false if the entry is not a stream update.
 func decodeUpdate(e *server.Entry) (account string, next *server.StreamConfig, ok bool) {
+	if !hasOp(e, opUpdateStream) {
+		return "", nil, false
+	}
 	var update struct {
 		Client server.ClientInfo
 		Stream server.StreamConfig
 	}
-	if !hasOp(e, opUpdateStream) || json.Unmarshal(e.Data[1:], &update) != nil {
+	if json.Unmarshal(e.Data[1:], &update) != nil {
 		return "", nil, false
 	}
 	return cmp.Or(update.Client.Service, update.Client.Account), &update.Stream, true // as in ClientInfo.serviceAccount
@@ -107,14 +110,26 @@ func onCommitted(node server.RaftNode, f func(*server.CommittedEntry)) {
 }
 
 // A ConsumerEntry is an entry of the meta group's log that assigns or removes a consumer. Its exported fields are
-// decoded from the server's JSON.
+// decoded from the server's JSON. Every node decodes each entry under the meta group's lock, so they are few.
 type ConsumerEntry struct {
-	Client       server.ClientInfo
-	Stream, Name string
-	Config       server.ConsumerConfig `json:"consumer"`
-	Group        struct{ Peers []string }
+	Client struct {
+		Account string `json:"acc"`
+		Service string `json:"svc"` // the stream's account, if the request came through an import
+	} `json:"client"`
+	Stream    string          `json:"stream"`
+	Name      string          `json:"name"`
+	RawConfig json.RawMessage `json:"consumer"`
+	Group     struct {
+		Peers []string `json:"peers"`
+	} `json:"group"`
 
 	entry *server.Entry
+}
+
+// Config decodes the consumer's configuration.
+func (c ConsumerEntry) Config() (config server.ConsumerConfig) {
+	_ = json.Unmarshal(c.RawConfig, &config) // the server reports an invalid entry
+	return config
 }
 
 // Assigned reports whether the entry assigns the consumer rather than removes it.
