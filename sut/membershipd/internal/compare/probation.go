@@ -69,7 +69,7 @@ func (c *Comparer) reportToProbation(ctx context.Context, r *replica, rd *round,
 	case rd == nil:
 		result = c.describeFailure(r, err).result()
 	// The messages agree, but this node may still have an outdated max_age, and would then expire messages early.
-	case c.Probation.ResumesExpiry(r.StreamReplica()) && !c.waitForMeta(ctx, rd.after):
+	case c.Probation.ReleaseResumesExpiry(r.StreamReplica()) && !c.waitForMeta(ctx, rd.after):
 		result = probation.Pending
 	// The responding replicas have all lost the same messages, and no durable consumer needs them (see lostJobs). Give
 	// the remaining replica a moment, because nodes often start together.

@@ -334,8 +334,10 @@ func (o *publishOrder) sweep() {
 	}
 	o.sweptAt = now
 	maps.DeleteFunc(o.bounced, func(_ uint64, b bouncedPublish) bool {
-		age := now.Sub(b.at)
-		return age > bounceMemory || age > memory && b.outage == o.outages[""]
+		if withoutStream := b.outage == o.outages[""]; withoutStream {
+			return now.Sub(b.at) > memory
+		}
+		return now.Sub(b.at) > bounceMemory
 	})
 	used := map[*outage]bool{}
 	for _, b := range o.bounced {

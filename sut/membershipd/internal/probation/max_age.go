@@ -42,9 +42,9 @@ func (r *replica) hasEditableMaxAge() bool {
 	return r.asset.Account != streams.AccountControl && r.local.Config().MaxAge > 0
 }
 
-// ResumesExpiry reports whether the end of a replica's probation lets it expire messages by a max_age that a client may
-// have changed.
-func (mgr *Manager) ResumesExpiry(m seam.Machine) bool {
+// ReleaseResumesExpiry reports whether the end of a replica's probation lets it expire messages by a max_age that a
+// client may have changed.
+func (mgr *Manager) ReleaseResumesExpiry(m seam.Machine) bool {
 	r := mgr.find(m)
 	return r != nil && r.hasEditableMaxAge() && !r.defersExpiry.Load()
 }
