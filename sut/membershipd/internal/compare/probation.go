@@ -4,10 +4,12 @@ import (
 	"context"
 	"errors"
 	"slices"
+	"sync/atomic"
 	"time"
 
 	"github.com/nats-io/nats-server/v2/server"
 
+	"github.com/unibus/unibus/sut/base/await"
 	"github.com/unibus/unibus/sut/membershipd/internal/absence"
 	"github.com/unibus/unibus/sut/membershipd/internal/probation"
 	"github.com/unibus/unibus/sut/membershipd/internal/seam"
@@ -88,18 +90,19 @@ func (c *Comparer) confirmMaxAge(ctx context.Context, group string) bool {
 		return false
 	}
 	own, voters := r.StreamConfig().MaxAge, r.Node.VotingPeerNames()
-	responded := 0
-	for _, node := range voters {
-		resp, err := c.ask(ctx, node, request{Verb: verbMaxAge, Group: group})
-		if err != nil {
-			continue
+	ask := c.impatientAsk()
+	var responded atomic.Int64
+	var outdated atomic.Bool
+	_ = await.Each(len(voters), func(i int) error {
+		if resp, err := ask(ctx, voters[i], request{Verb: verbMaxAge, Group: group}); err == nil {
+			responded.Add(1)
+			if resp.MaxAge == 0 || resp.MaxAge > own {
+				outdated.Store(true)
+			}
 		}
-		if resp.MaxAge == 0 || resp.MaxAge > own {
-			return false
-		}
-		responded++
-	}
-	return responded > len(voters)/2
+		return nil
+	})
+	return !outdated.Load() && int(responded.Load()) > len(voters)/2
 }
 
 // A failedCheck describes a replica on probation whose comparison has ended with an error.
