@@ -48,7 +48,7 @@ func start(t *testing.T, replicas int) cluster {
 	}
 	servertest.WaitForRoutes(t, servers)
 	c := cluster{JetStream: servertest.JetStream(t, servertest.Connect(t, servers[0])), t: t,
-		config: jetstream.StreamConfig{Name: name, Subjects: []string{"s"}, Replicas: replicas},
+		config:  jetstream.StreamConfig{Name: name, Subjects: []string{"s"}, Replicas: replicas},
 		servers: servers, options: all}
 	for _, srv := range servers {
 		must(t, fence.Enforce(t.Context(), srv))
