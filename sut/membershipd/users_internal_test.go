@@ -675,10 +675,12 @@ func (c *inProcess) testAuditOfStreams(t *testing.T, admin *control.Client) {
 		_, err := js.CreateStream(ctx, stream)
 		do(err)
 	}
-	passing, err := js.CreateConsumer(ctx, stream.Name, jetstream.ConsumerConfig{})
-	do(err)
-	do(js.DeleteConsumer(ctx, stream.Name, passing.CachedInfo().Name))
-	_, err = js.CreateConsumer(ctx, stream.Name, jetstream.ConsumerConfig{Durable: "worker"})
+	for range 10 { // on different nodes, and with the name that a durable consumer gets next
+		_, err := js.CreateConsumer(ctx, stream.Name, jetstream.ConsumerConfig{Name: "worker", Replicas: 1})
+		do(err)
+		do(js.DeleteConsumer(ctx, stream.Name, "worker"))
+	}
+	_, err := js.CreateConsumer(ctx, stream.Name, jetstream.ConsumerConfig{Durable: "worker"})
 	do(err)
 	do(js.DeleteConsumer(ctx, stream.Name, "worker"))
 	do(js.DeleteStream(ctx, stream.Name))

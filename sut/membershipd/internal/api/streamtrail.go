@@ -5,7 +5,6 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
-	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -16,6 +15,7 @@ import (
 
 	"github.com/unibus/unibus/sut/base/await"
 	"github.com/unibus/unibus/sut/membershipd/control"
+	"github.com/unibus/unibus/sut/membershipd/internal/streams"
 )
 
 const (
@@ -34,12 +34,7 @@ const (
 	deleteConsumer = "consumers.delete"
 	purgeStream    = "streams.purge"
 
-	// subjectTemporary tells all nodes, in account CONTROL, of a consumer that is not durable.
-	subjectTemporary = "unibus.internal.temporary"
-	temporaryDelay   = time.Second // until all nodes know
-	announceInterval = temporaryDelay / 4
-	maxTemporary     = 10_000 // names that a node remembers
-	maxVerb          = 64     // bytes of a subject that have the verb
+	maxVerb = 64 // bytes of a subject that have the verb
 )
 
 // streamActions are the requests to JetStream that are recorded, by the verb in their subject.
@@ -52,24 +47,16 @@ var streamActions = map[string]string{
 // StreamTrail puts changes of the users' streams and durable consumers in the audit trail. nats-server
 // reports each request to its API once, and the nearest node records it. If that node dies at this
 // very moment, the record is missing.
-//
-// Many programs create a consumer for a moment. When one is deleted, nats-server does not tell whether
-// it was durable. So the nodes tell each other the names of the others, unless they are already gone again.
 type StreamTrail struct {
 	Trail  *Trail
 	Holder func(key string) (user string, ok bool)
-
-	mu        sync.Mutex
-	temporary []string // consumers that are not durable, as STREAM.CONSUMER
+	// DeletedConsumer describes a consumer that has just been deleted, because the report does not. created identifies
+	// the consumer, or is empty if it is unknown. Temporary consumers are not recorded: many live only for a moment.
+	DeletedConsumer func(account, stream, consumer string) (created string, temporary bool)
 }
 
 // Run records changes until ctx ends. bus is in the account of the users.
 func (s *StreamTrail) Run(ctx context.Context, bus *nats.Conn) error {
-	others, err := s.Trail.js.NC.Subscribe(subjectTemporary, func(m *nats.Msg) { s.remember(string(m.Data)) })
-	if err != nil {
-		return fmt.Errorf("listen for temporary consumers: %w", err)
-	}
-	defer others.Unsubscribe() //nolint:errcheck // the connection is about to close
 	reports := make(chan *nats.Msg, streamRecords)
 	sub, err := bus.ChanQueueSubscribe(server.JSAuditAdvisory, "unibus", reports)
 	if err != nil {
@@ -87,38 +74,19 @@ func (s *StreamTrail) Run(ctx context.Context, bus *nats.Conn) error {
 type streamChange struct {
 	control.AuditRecord
 
-	id        string
-	temporary bool // it creates a consumer that is not durable, and so gets no record
+	id string
 }
 
-// sift passes on the reports that may need a record, until ctx ends. It runs ahead of write, whose pauses would keep
-// the other nodes from hearing of temporary consumers in time.
+// sift passes on the reports that need a record, until ctx ends. It runs ahead of write, during whose pauses the far
+// more frequent reports of reads would overflow the subscription.
 func (s *StreamTrail) sift(ctx context.Context, reports <-chan *nats.Msg, changes chan<- streamChange) {
 	defer close(changes)
-	unannounced := map[string]bool{} // temporary consumers that only this node knows
-	var announce <-chan time.Time    // nil while there are none
 	for {
 		select {
 		case <-ctx.Done():
 			return
-		case <-announce:
-			for name := range unannounced {
-				_ = s.Trail.js.NC.Publish(subjectTemporary, []byte(name)) // without it, the trail has a line too many
-			}
-			clear(unannounced)
-			announce = nil
 		case m := <-reports:
-			switch c, ok := s.record(m.Data); {
-			case !ok:
-			case c.temporary:
-				unannounced[c.Name] = true
-				if announce == nil {
-					announce = time.After(announceInterval)
-				}
-			case c.What == deleteConsumer && unannounced[c.Name]:
-				delete(unannounced, c.Name)
-			case c.What == deleteConsumer && s.forget(c.Name): // it was a temporary one
-			default:
+			if c, ok := s.record(m.Data); ok {
 				changes <- c
 			}
 		}
@@ -147,15 +115,17 @@ func (s *StreamTrail) write(ctx context.Context, changes <-chan streamChange) {
 		}
 	}
 	for c := range changes {
-		if c.What == deleteConsumer {
-			flush() // wasDurable waits, which must not delay earlier changes
+		// Another node may record the same deletion, and a write with a repeated ID stores none of its records.
+		alone := c.What == deleteConsumer
+		if alone {
+			flush()
 		}
 		limit := otherChanges
 		if c.What == purgeStream && strings.HasPrefix(c.Name, "OBJ_") {
 			limit = objectPurges
 		}
 		switch {
-		case ctx.Err() != nil, c.What == deleteConsumer && !s.wasDurable(ctx, c.AuditRecord):
+		case ctx.Err() != nil:
 		case limit.Allow():
 			missed = false
 			unwritten = append(unwritten, c)
@@ -163,35 +133,10 @@ func (s *StreamTrail) write(ctx context.Context, changes <-chan streamChange) {
 			missed = true
 			s.Trail.log.Warn("audit: too many changes of streams: most are not recorded", "by", c.Who)
 		}
-		if len(changes) == 0 || len(unwritten) == changesInWrite {
+		if alone || len(changes) == 0 || len(unwritten) == changesInWrite {
 			flush()
 		}
 	}
-}
-
-// wasDurable first gives the other nodes time to tell.
-func (s *StreamTrail) wasDurable(ctx context.Context, r control.AuditRecord) bool {
-	await.Sleep(ctx, time.Until(r.When.Add(temporaryDelay)))
-	return !s.forget(r.Name)
-}
-
-// forget reports whether a consumer was known as temporary.
-func (s *StreamTrail) forget(consumer string) bool {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	for i, name := range slices.Backward(s.temporary) { // most live for a moment
-		if name == consumer {
-			s.temporary = slices.Delete(s.temporary, i, i+1)
-			return true
-		}
-	}
-	return false
-}
-
-func (s *StreamTrail) remember(consumer string) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	s.temporary = append(s.temporary[max(0, len(s.temporary)-maxTemporary+1):], consumer)
 }
 
 // answer is what nats-server answered to such a request.
@@ -221,7 +166,7 @@ func decodeReport(text []byte) (report server.JSAPIAudit, what string, object []
 	return report, streamActions[verb[0]+"."+verb[1]], object, got
 }
 
-// record reads a report. It returns false for a request that has failed or changed nothing.
+// record reads a report. It returns false for a request that needs no record, such as one that has failed.
 func (s *StreamTrail) record(text []byte) (c streamChange, ok bool) {
 	report, what, object, got := decodeReport(text)
 	if len(object) == 0 {
@@ -234,10 +179,15 @@ func (s *StreamTrail) record(text []byte) (c streamChange, ok bool) {
 	case "streams.create":
 		changed = got.DidCreate
 	case "consumers.create":
-		c.Bucket, c.Name, c.temporary = trailConsumers, object[0]+"."+got.Name, got.Config.Durable == ""
-		changed = c.temporary || report.Time.Sub(got.Created) < streamInterval
+		c.Bucket, c.Name = trailConsumers, object[0]+"."+got.Name
+		changed = got.Config.Durable != "" && report.Time.Sub(got.Created) < streamInterval
 	case deleteConsumer:
 		c.Bucket, c.Name = trailConsumers, strings.Join(object, ".")
+		created, temporary := s.DeletedConsumer(streams.AccountBus, object[0], object[len(object)-1])
+		if created != "" { // during an election, two nodes can both respond to a deletion
+			c.id = c.Name + "@" + created
+		}
+		changed = !temporary
 	}
 	c.User, _ = s.Holder(c.Who)
 	return c, changed

@@ -4,78 +4,44 @@ import (
 	"encoding/json"
 	"log/slog"
 	"strconv"
-	"sync"
 	"testing"
-	"time"
 
 	"github.com/nats-io/nats-server/v2/server"
 	"github.com/nats-io/nats.go"
 
 	"github.com/unibus/unibus/sut/membershipd/control"
-	"github.com/unibus/unibus/sut/membershipd/internal/servertest"
 	"github.com/unibus/unibus/sut/membershipd/internal/streams"
 )
 
-// A node that hears too late of a temporary consumer records its deletion.
-func TestTemporaryConsumerIsAnnouncedWhileADeletionWaits(t *testing.T) {
-	t.Parallel()
-	c := newCluster(t, 0)
-	s := &StreamTrail{Trail: c.node("n1").trail, Holder: func(string) (string, bool) { return "", false }}
-	announced := make(chan *nats.Msg, streamRecords)
-	if _, err := c.js.NC.ChanSubscribe(subjectTemporary, announced); err != nil {
-		t.Fatal(err)
-	}
-	var running sync.WaitGroup
-	t.Cleanup(running.Wait)
-	running.Go(func() {
-		if err := s.Run(t.Context(), c.js.NC); err != nil {
-			t.Error(err)
-		}
-	})
-	report := func(subject, response string) {
-		a := server.JSAPIAudit{Client: &server.ClientInfo{}, Subject: subject, Response: response}
-		a.Time = time.Now().Add(time.Hour) // a deletion waits so long
-		text, _ := json.Marshal(a)
-		if err := c.js.NC.Publish(server.JSAuditAdvisory, text); err != nil {
-			t.Fatal(err)
-		}
-	}
-	untilTrue(t, "two watchers are announced, with a deletion between them", func() bool {
-		report("$JS.API.CONSUMER.CREATE.S.watcher", `{"name":"watcher"}`)
-		report("$JS.API.CONSUMER.DELETE.S.unknown", `{}`)
-		return len(announced) >= 2
-	})
-}
-
-func TestOnlyATemporaryConsumerThatStaysIsAnnounced(t *testing.T) {
+func TestADeletionThatTwoNodesReportIsRecordedOnce(t *testing.T) {
 	t.Parallel()
 	js := oneServer(t, false)
+	if err := js.CreateStream(t.Context(), streams.AuditConfig(1)); err != nil {
+		t.Fatal(err)
+	}
 	s := &StreamTrail{Trail: NewTrail(js, slog.New(slog.DiscardHandler), nil),
-		Holder: func(string) (string, bool) { return "", false }}
-	announced, err := js.NC.SubscribeSync(subjectTemporary)
-	if err != nil {
-		t.Fatal(err)
+		Holder:          func(string) (string, bool) { return "", false },
+		DeletedConsumer: func(_, _, name string) (string, bool) { return "noon", name == "watcher" }}
+	subjects := []string{"CONSUMER.DELETE.S.worker", "CONSUMER.DELETE.S.watcher", "CONSUMER.DELETE.S.worker",
+		"STREAM.DELETE.S"}
+	changes := make(chan streamChange, len(subjects))
+	for i, subject := range subjects {
+		report := server.JSAPIAudit{Client: &server.ClientInfo{}, Subject: "$JS.API." + subject, Response: "{}"}
+		report.ID = strconv.Itoa(i)
+		text, _ := json.Marshal(report)
+		if c, ok := s.record(text); ok {
+			changes <- c
+		}
 	}
-	reports, changes := make(chan *nats.Msg, streamRecords), make(chan streamChange, streamRecords)
-	for _, r := range [][2]string{{"CREATE.S.brief", `{"name":"brief"}`}, {"DELETE.S.brief", `{}`},
-		{"CREATE.S.stays", `{"name":"stays"}`}, {"DELETE.S.durable", `{}`}} {
-		text, _ := json.Marshal(server.JSAPIAudit{Client: &server.ClientInfo{}, Subject: "$JS.API.CONSUMER." + r[0],
-			Response: r[1]})
-		reports <- &nats.Msg{Data: text}
-	}
-	var running sync.WaitGroup
-	t.Cleanup(running.Wait)
-	began := time.Now()
-	running.Go(func() { s.sift(t.Context(), reports, changes) })
+	close(changes)
+	s.write(t.Context(), changes)
 
-	c := <-changes
-	stalled := time.Since(began) >= announceInterval // the brief consumer may then be announced too
-	first, err := announced.NextMsg(servertest.WaitTimeout)
-	if err != nil {
-		t.Fatal(err)
-	}
-	if !stalled && (c.Name != "S.durable" || string(first.Data) != "S.stays") {
-		t.Errorf("%s is recorded and %s is announced, want S.durable and S.stays", c.Name, first.Data)
+	for i, want := range []string{"S.worker", "S"} {
+		m, err := js.Next(t.Context(), streams.AuditStream, uint64(i+1), streams.AuditSubject(">"))
+		var r control.AuditRecord
+		if err != nil || json.Unmarshal(m.Data, &r) != nil || r.Name != want {
+			t.Fatalf("record %d is %s, want one for %s: %v", i+1, m.Data, want, err)
+		}
 	}
 }
 

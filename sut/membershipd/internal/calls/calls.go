@@ -43,6 +43,7 @@ type Guard struct {
 	log         *slog.Logger
 	failOn      func(error)
 	reads       *readForwarder // takes direct gets to the stream leader
+	removals    recentRemovals // of consumers
 
 	mu            sync.Mutex
 	streams       map[streamName]*stream // guarded by mu; see streamFor

@@ -36,6 +36,9 @@ func (g *Guard) hookConsumerAssignments(hooks *seam.AssignmentHooks) {
 // yet, so it looks only at the entry, and leaves the stream and the consumer to the returned functions.
 func (g *Guard) planConsumerEntry(c seam.ConsumerEntry, self string) (before, after func()) {
 	name := streamName{Account: cmp.Or(c.Client.Service, c.Client.Account), Stream: c.Stream}
+	if !c.Assigned() {
+		g.removals.add(name, c)
+	}
 	assignedHere := slices.Contains(c.Group.Peers, self)
 	var config server.ConsumerConfig
 	if assignedHere {

@@ -118,6 +118,7 @@ type ConsumerEntry struct {
 	} `json:"client"`
 	Stream    string          `json:"stream"`
 	Name      string          `json:"name"`
+	Created   string          `json:"created"` // a time, which tells consumers of the same name apart
 	RawConfig json.RawMessage `json:"consumer"`
 	Group     struct {
 		Peers []string `json:"peers"`
