@@ -215,6 +215,7 @@ func (n *node) events() *seam.Events {
 		n.sup.Fail(err)
 	})
 	n.cluster.attach(events)
+	events.On(seam.StreamLeads, func(e seam.Event) { n.store.guard.NoteLeadership(e.Account, e.Stream) })
 	// n.running is nil until the step "connect to the server" has run.
 	events.On(seam.StreamLeaderless, func(e seam.Event) {
 		if r := n.running.Load(); r != nil && r.comparer != nil {

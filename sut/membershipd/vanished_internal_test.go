@@ -121,6 +121,64 @@ func TestVanishedStreamIsReported(t *testing.T) {
 	wantLoss("without the stream's directory", c.lossesAfterStart(ordersAt), true)
 }
 
+// TestStreamThatVanishesDuringAScaleUp empties the disk of the node that had a stream's only replica: once after the
+// scale-up, and once as it begins. The other nodes rarely have the large stream by then, but the report must be right
+// either way.
+func TestStreamThatVanishesDuringAScaleUp(t *testing.T) {
+	t.Parallel()
+	if testing.Short() {
+		t.Skip("runs a cluster")
+	}
+	c := newInProcess(t, nil)
+	c.startAll()
+	for _, tc := range []struct {
+		name     string
+		messages uint64
+		finishes bool
+	}{{"SMALL", 1, true}, {"LARGE", 100, false}} {
+		node := c.unreplicatedStream(jetstream.StreamConfig{Name: tc.name}, 0)
+		witness := (node + 1) % len(c.nodes)
+		js := c.busAt(witness)
+		for range tc.messages {
+			if _, err := js.Publish(t.Context(), tc.name, make([]byte, 500_000)); err != nil {
+				t.Fatal(err)
+			}
+		}
+		c.awaitInventories(tc.name, "")
+		if _, err := js.UpdateStream(t.Context(), jetstream.StreamConfig{Name: tc.name, Replicas: 3}); err != nil {
+			t.Fatal(err)
+		}
+		untilTrue(t, "the scale-up has finished, if it is meant to", func() bool {
+			return !tc.finishes || c.hasVotingCopies(tc.name, tc.messages)
+		})
+		c.stop(node)
+		if err := os.RemoveAll(c.confs[node].DataDir); err != nil {
+			t.Fatal(err)
+		}
+		c.lossesAfterStart(node)
+		untilTrue(t, "the node has decided, and has dropped the stream from its inventory", func() bool {
+			inventories, err := os.ReadFile(filepath.Join(c.confs[witness].DataDir, "unreplicated.json"))
+			return err == nil && !strings.Contains(string(inventories), "BUS/"+tc.name)
+		})
+		s, err := js.Stream(t.Context(), tc.name)
+		if err != nil {
+			t.Fatal(err)
+		}
+		left, lost := s.CachedInfo().State.Msgs, c.nodes[node].status().Store.Lost
+		if t.Logf("%s has %d of %d messages", tc.name, left, tc.messages); (left < tc.messages) != (len(lost) > 0) {
+			t.Errorf("%s: the node reports the losses %q", tc.name, lost)
+		}
+	}
+}
+
+// hasVotingCopies reports whether every node has a replica of the stream with a vote and this number of messages.
+func (c *inProcess) hasVotingCopies(name string, messages uint64) bool {
+	return !slices.ContainsFunc(c.nodes[:], func(n *testNode) bool {
+		m, ok := seam.FindStream(n.running.Load().server.NATS, streams.AccountBus, name)
+		return !ok || m.Group() == nil || len(m.Group().VotingPeerNames()) < len(c.nodes) || m.Store().State().Msgs < messages
+	})
+}
+
 // TestVanishedConsumerIsReported gives each node an empty disk in turn. Only a durable consumer with one replica, whose
 // state was in a file, loses its position.
 func TestVanishedConsumerIsReported(t *testing.T) {

@@ -64,6 +64,7 @@ type Guard struct {
 	peerID         string // this node's name in Raft groups
 	inventories    *inventories
 	streamsAtStart []string // sorted targets; see NoteStreams
+	ledEmpty       emptyLeaders
 
 	superseded   map[string]bool // directories that were moved out of the store, and need no repair
 	auditedClean map[string]bool // directories in which the audit found neither damage nor false tombstones

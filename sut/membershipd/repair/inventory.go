@@ -14,7 +14,7 @@ import (
 const inventoriesFile = "unreplicated.json"
 
 // inventories stores the latest inventory that each node has announced: the Raft group names of the streams of which
-// that node has the only replica. See vanished.go.
+// that node has the only replica, and their incarnations. See vanished.go.
 type inventories struct {
 	path string
 

@@ -38,7 +38,7 @@ import (
 //
 // An inventory identifies a stream by the name of its Raft group, which a stream has even with one replica. The name is
 // random, and changes when the stream is created again, restored or scaled up. So an outdated inventory never names a
-// newer stream of the same name.
+// newer stream of the same name. vanished_scaling.go covers the time until a scale-up has made a second copy.
 //
 // The same holds for a durable consumer with one replica, which would silently start over by its deliver policy. It is
 // in the inventory while it has a state file.
@@ -59,7 +59,7 @@ func (g *Guard) NoteStreams() error {
 	if err != nil {
 		return err
 	}
-	g.streamsAtStart = []string{}
+	g.streamsAtStart, g.ledEmpty.targets = []string{}, map[string]bool{}
 	for _, s := range stored {
 		if blocks, _ := s.BlockNumbers(); s.Err == nil || len(blocks) > 0 { // more than an empty directory
 			g.streamsAtStart = append(g.streamsAtStart, s.Target())
@@ -94,14 +94,14 @@ func (g *Guard) KeepInventory(ctx context.Context, nc *nats.Conn, knowsAssignmen
 	if js == nil {
 		return // the server is stopping
 	}
-	var inventory []string
+	var inventory, suspects []string
 	for checked := false; !checked; {
 		if !tick.Wait(ctx, inventoryInterval/4) {
 			return
 		}
 		if knowsAssignments() {
 			var err error
-			if inventory, err = g.reportVanished(ctx, nc, js); err != nil {
+			if inventory, suspects, err = g.reportVanished(ctx, nc, js); err != nil {
 				g.log.Debug("the search for vanished streams will be retried", "error", err)
 			}
 			checked = err == nil
@@ -109,7 +109,12 @@ func (g *Guard) KeepInventory(ctx context.Context, nc *nats.Conn, knowsAssignmen
 	}
 	for ticks, warned := 0, false; ; ticks++ {
 		previous := inventory
-		inventory = g.takeInventory(js, previous)
+		undecided := g.decideSuspects(js, suspects)
+		// A decided suspect leaves the inventory: it is either empty, or no longer the only copy.
+		inventory = g.takeInventory(js, slices.DeleteFunc(slices.Clone(previous), func(name string) bool {
+			return slices.Contains(suspects, name) && !slices.Contains(undecided, name)
+		}))
+		suspects = undecided
 		if !slices.Equal(inventory, previous) || ticks == 0 || ticks%reannounceTicks == 0 && len(inventory) > 0 {
 			if err := g.announce(nc, inventory); err != nil && !warned && ctx.Err() == nil {
 				g.log.Warn("cannot announce the streams with one replica: their loss may go unreported", "error", err)
@@ -123,34 +128,42 @@ func (g *Guard) KeepInventory(ctx context.Context, nc *nats.Conn, knowsAssignmen
 }
 
 // reportVanished reports the streams of this node's inventory that the store lacked at the start, and returns the rest
-// of the inventory. It may be called again after an error.
-func (g *Guard) reportVanished(ctx context.Context, nc *nats.Conn, js *seam.JetStream) (intact []string, _ error) {
+// of the inventory, and the suspects in it. It may be called again after an error.
+func (g *Guard) reportVanished(ctx context.Context, nc *nats.Conn, js *seam.JetStream) (rest, suspects []string,
+	_ error) {
 	inventory, err := g.recallInventory(ctx, nc)
 	if err != nil {
-		return nil, err
+		return nil, nil, err
 	}
 	vanished := map[string][]seam.Asset{} // by stream; the stream itself comes before its consumers
 	for _, a := range js.Assets() {
 		stream := path.Join(a.Account, a.Stream)
+		wasOnlyHere := g.isOnlyHere(a) && has(inventory, a.Group)
+		hadFiles := has(g.streamsAtStart, path.Join(stream, a.ConsumerName))
 		switch {
-		case !g.isOnlyHere(a) || !has(inventory, a.Group):
-		case has(g.streamsAtStart, path.Join(stream, a.ConsumerName)):
-			intact = append(intact, a.Group)
-		default:
+		case wasOnlyHere && !hadFiles:
 			vanished[stream] = append(vanished[stream], a)
+			continue
+		case wasOnlyHere:
+			rest = append(rest, a.Group)
+		}
+		if a.Consumer == nil && has(inventory, incarnation(a)) {
+			if rest = append(rest, incarnation(a)); !hadFiles {
+				suspects = append(suspects, incarnation(a))
+			}
 		}
 	}
 	for _, stream := range slices.Sorted(maps.Keys(vanished)) {
 		if err := g.recordVanished(vanished[stream]); err != nil {
-			return nil, err
+			return nil, nil, err
 		}
 	}
-	slices.Sort(intact)
+	slices.Sort(rest)
 	// The removal must be durable before the inventory grows, or the next start would miss the newer streams in the file.
 	if err := os.Remove(filepath.Join(g.cfg.DataDir, streamsAtStartFile)); err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return nil, err
+		return nil, nil, err
 	}
-	return intact, durable.SyncDir(g.cfg.DataDir)
+	return rest, suspects, durable.SyncDir(g.cfg.DataDir)
 }
 
 // isOnlyHere reports whether a is a stream or a durable consumer whose only replica is on this node. It excludes the
@@ -203,19 +216,23 @@ func (g *Guard) knowsVanished(group string) bool {
 	return false
 }
 
-// takeInventory returns the sorted Raft group names of the streams and consumers that only this node has, and that have
-// stored a message or a state in a file. It does not examine the streams of the previous inventory again.
-func (g *Guard) takeInventory(js *seam.JetStream, previous []string) (groups []string) {
+// takeInventory returns the sorted names of the streams and consumers that only this node has, and that have stored a
+// message or a state in a file. It does not examine the streams of the previous inventory again.
+func (g *Guard) takeInventory(js *seam.JetStream, previous []string) (names []string) {
 	for _, a := range js.Assets() {
-		switch {
-		case !g.isOnlyHere(a):
-		case a.Consumer == nil && (has(previous, a.Group) || g.hasStoredMessages(a)),
-			a.Consumer != nil && g.filesOf(a).HasConsumerState(a.ConsumerName):
-			groups = append(groups, a.Group)
+		switch onlyHere := g.isOnlyHere(a); {
+		case a.Consumer != nil:
+			if onlyHere && g.filesOf(a).HasConsumerState(a.ConsumerName) {
+				names = append(names, a.Group)
+			}
+		case onlyHere && (has(previous, a.Group) || g.hasStoredMessages(a)):
+			names = append(names, a.Group, incarnation(a))
+		case len(previous) > 0 && slices.Contains(a.Peers, g.peerID) && has(previous, incarnation(a)):
+			names = append(names, incarnation(a))
 		}
 	}
-	slices.Sort(groups)
-	return groups
+	slices.Sort(names)
+	return names
 }
 
 func (g *Guard) hasStoredMessages(a seam.Asset) bool {
