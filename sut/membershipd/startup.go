@@ -294,8 +294,8 @@ func (n *node) startAuditTrail(_ context.Context, tasks *supervisor.Group, r *ru
 		r.audit.RecordRepairs(ctx, api.Repairs{Node: n.cfg.Name, Key: n.secrets.identity.PublicKey, Started: n.startedAt,
 			What: n.store.repairs()})
 	})
-	streamTrail := &api.StreamTrail{Trail: r.audit, Holder: n.access.userByKey,
-		DeletedConsumer: r.server.CallGuard.DeletedConsumer}
+	streamTrail := &api.StreamTrail{Trail: r.audit, Node: n.cfg.Name, Holder: n.access.userByKey,
+		Deletions: r.server.CallGuard.Deletions()}
 	tasks.GoOrFail("audit of streams", func(ctx context.Context) error { return streamTrail.Run(ctx, r.Bus) })
 	return nil
 }

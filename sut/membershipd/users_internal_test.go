@@ -680,8 +680,10 @@ func (c *inProcess) testAuditOfStreams(t *testing.T, admin *control.Client) {
 		do(err)
 		do(js.DeleteConsumer(ctx, stream.Name, "worker"))
 	}
-	_, err := js.CreateConsumer(ctx, stream.Name, jetstream.ConsumerConfig{Durable: "worker"})
-	do(err)
+	for range 2 {
+		_, err := js.CreateConsumer(ctx, stream.Name, jetstream.ConsumerConfig{Durable: "worker"})
+		do(err)
+	}
 	do(js.DeleteConsumer(ctx, stream.Name, "worker"))
 	do(js.DeleteStream(ctx, stream.Name))
 	want := []string{"consumers.create AUDITED.worker", "consumers.delete AUDITED.worker", "streams.create AUDITED",

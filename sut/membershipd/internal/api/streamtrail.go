@@ -15,6 +15,7 @@ import (
 
 	"github.com/unibus/unibus/sut/base/await"
 	"github.com/unibus/unibus/sut/membershipd/control"
+	"github.com/unibus/unibus/sut/membershipd/internal/calls"
 	"github.com/unibus/unibus/sut/membershipd/internal/streams"
 )
 
@@ -31,7 +32,6 @@ const (
 
 	trailStreams   = "streams"
 	trailConsumers = "consumers"
-	deleteConsumer = "consumers.delete"
 	purgeStream    = "streams.purge"
 
 	maxVerb = 64 // bytes of a subject that have the verb
@@ -41,18 +41,19 @@ const (
 var streamActions = map[string]string{
 	"STREAM.CREATE": "streams.create", "STREAM.UPDATE": "streams.update", "STREAM.DELETE": "streams.delete",
 	"STREAM.PURGE": purgeStream, "STREAM.RESTORE": "streams.restore",
-	"CONSUMER.CREATE": "consumers.create", "CONSUMER.DURABLE": "consumers.create", "CONSUMER.DELETE": deleteConsumer,
+	"CONSUMER.CREATE": "consumers.create", "CONSUMER.DURABLE": "consumers.create",
 }
 
-// StreamTrail puts changes of the users' streams and durable consumers in the audit trail. nats-server
-// reports each request to its API once, and the nearest node records it. If that node dies at this
-// very moment, the record is missing.
+// StreamTrail puts changes of the users' streams and durable consumers in the audit trail. nats-server reports each
+// request to its API to one node, which records it. If that node dies at this very moment, the record is missing.
+//
+// Temporary consumers are not recorded, because many programs create one for a moment. The report of a deletion does
+// not tell whether the consumer was durable, so deletions have a source of their own.
 type StreamTrail struct {
-	Trail  *Trail
-	Holder func(key string) (user string, ok bool)
-	// DeletedConsumer describes a consumer that has just been deleted, because the report does not. created identifies
-	// the consumer, or is empty if it is unknown. Temporary consumers are not recorded: many live only for a moment.
-	DeletedConsumer func(account, stream, consumer string) (created string, temporary bool)
+	Trail     *Trail
+	Node      string
+	Holder    func(key string) (user string, ok bool)
+	Deletions <-chan calls.Deletion
 }
 
 // Run records changes until ctx ends. bus is in the account of the users.
@@ -89,6 +90,10 @@ func (s *StreamTrail) sift(ctx context.Context, reports <-chan *nats.Msg, change
 			if c, ok := s.record(m.Data); ok {
 				changes <- c
 			}
+		case d := <-s.Deletions:
+			if d.Account == streams.AccountBus {
+				changes <- s.recordDeletion(d)
+			}
 		}
 	}
 }
@@ -115,8 +120,8 @@ func (s *StreamTrail) write(ctx context.Context, changes <-chan streamChange) {
 		}
 	}
 	for c := range changes {
-		// Another node may record the same deletion, and a write with a repeated ID stores none of its records.
-		alone := c.What == deleteConsumer
+		// A consumer's record may be a repeat, and a write with a repeated ID stores none of its records.
+		alone := c.Bucket == trailConsumers
 		if alone {
 			flush()
 		}
@@ -181,14 +186,20 @@ func (s *StreamTrail) record(text []byte) (c streamChange, ok bool) {
 	case "consumers.create":
 		c.Bucket, c.Name = trailConsumers, object[0]+"."+got.Name
 		changed = got.Config.Durable != "" && report.Time.Sub(got.Created) < streamInterval
-	case deleteConsumer:
-		c.Bucket, c.Name = trailConsumers, strings.Join(object, ".")
-		created, temporary := s.DeletedConsumer(streams.AccountBus, object[0], object[len(object)-1])
-		if created != "" { // during an election, two nodes can both respond to a deletion
-			c.id = c.Name + "@" + created
-		}
-		changed = !temporary
+		c.id = consumerRecordID(c.AuditRecord, got.Created) // a request that repeats the creation looks the same
 	}
 	c.User, _ = s.Holder(c.Who)
 	return c, changed
+}
+
+func (s *StreamTrail) recordDeletion(d calls.Deletion) streamChange {
+	r := control.AuditRecord{Who: d.User, What: "consumers.delete", When: d.At.UTC(), Node: s.Node,
+		Bucket: trailConsumers, Name: d.Stream + "." + d.Consumer}
+	r.User, _ = s.Holder(r.Who)
+	return streamChange{r, consumerRecordID(r, d.Created)}
+}
+
+// consumerRecordID is the same on every node that records one consumer's creation, or its deletion.
+func consumerRecordID(r control.AuditRecord, created time.Time) string {
+	return fmt.Sprint(r.What, " ", r.Name, " ", created.UnixNano())
 }

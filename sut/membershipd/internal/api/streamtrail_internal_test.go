@@ -6,10 +6,10 @@ import (
 	"strconv"
 	"testing"
 
-	"github.com/nats-io/nats-server/v2/server"
 	"github.com/nats-io/nats.go"
 
 	"github.com/unibus/unibus/sut/membershipd/control"
+	"github.com/unibus/unibus/sut/membershipd/internal/calls"
 	"github.com/unibus/unibus/sut/membershipd/internal/streams"
 )
 
@@ -20,19 +20,12 @@ func TestADeletionThatTwoNodesReportIsRecordedOnce(t *testing.T) {
 		t.Fatal(err)
 	}
 	s := &StreamTrail{Trail: NewTrail(js, slog.New(slog.DiscardHandler), nil),
-		Holder:          func(string) (string, bool) { return "", false },
-		DeletedConsumer: func(_, _, name string) (string, bool) { return "noon", name == "watcher" }}
-	subjects := []string{"CONSUMER.DELETE.S.worker", "CONSUMER.DELETE.S.watcher", "CONSUMER.DELETE.S.worker",
-		"STREAM.DELETE.S"}
-	changes := make(chan streamChange, len(subjects))
-	for i, subject := range subjects {
-		report := server.JSAPIAudit{Client: &server.ClientInfo{}, Subject: "$JS.API." + subject, Response: "{}"}
-		report.ID = strconv.Itoa(i)
-		text, _ := json.Marshal(report)
-		if c, ok := s.record(text); ok {
-			changes <- c
-		}
-	}
+		Holder: func(string) (string, bool) { return "", false }}
+	deletion := s.recordDeletion(calls.Deletion{Stream: "S", Consumer: "worker"})
+	changes := make(chan streamChange, 3)
+	changes <- deletion
+	changes <- deletion
+	changes <- streamChange{control.AuditRecord{What: "streams.delete", Bucket: trailStreams, Name: "S"}, "next"}
 	close(changes)
 	s.write(t.Context(), changes)
 

@@ -43,7 +43,7 @@ type Guard struct {
 	log         *slog.Logger
 	failOn      func(error)
 	reads       *readForwarder // takes direct gets to the stream leader
-	removals    recentRemovals // of consumers
+	deletions   chan Deletion  // for the audit trail
 
 	mu            sync.Mutex
 	streams       map[streamName]*stream // guarded by mu; see streamFor
@@ -88,7 +88,8 @@ type streamName struct{ Account, Stream string }
 func New(srv *server.Server, workarounds *workaround.Set, owner *leadership.Owner, quarantine *diverged.Dir,
 	log *slog.Logger, failOn func(error)) *Guard {
 	return &Guard{srv: srv, workarounds: workarounds, leadership: owner, quarantine: quarantine, log: log,
-		failOn: failOn, reads: &readForwarder{srv: srv, log: log}, streams: map[streamName]*stream{}}
+		failOn: failOn, reads: &readForwarder{srv: srv, log: log}, streams: map[streamName]*stream{},
+		deletions: make(chan Deletion, maxDeletions)}
 }
 
 // assignments returns access to the meta group's assignments, or nil until the meta group runs. Hooks

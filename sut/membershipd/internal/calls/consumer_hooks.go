@@ -26,7 +26,16 @@ func (g *Guard) hookConsumerAssignments(hooks *seam.AssignmentHooks) {
 		return // the server is shutting down
 	}
 	self := meta.ID()
-	hooks.Around(meta, func(c seam.ConsumerEntry) (before, after func()) { return g.planConsumerEntry(c, self) })
+	hooks.Around(meta, func(c seam.ConsumerEntry) (before, after func()) {
+		if !c.Assigned() && meta.State() == server.Leader { // State takes no lock
+			g.noteRemoval(streamOf(c), c)
+		}
+		return g.planConsumerEntry(c, self)
+	})
+}
+
+func streamOf(c seam.ConsumerEntry) streamName {
+	return streamName{Account: cmp.Or(c.Client.Service, c.Client.Account), Stream: c.Stream}
 }
 
 // planConsumerEntry returns the functions to run before and after the server applies a consumer's meta log entry.
@@ -35,10 +44,7 @@ func (g *Guard) hookConsumerAssignments(hooks *seam.AssignmentHooks) {
 // It runs when the entry is committed, under the lock of the meta group's Raft node. Earlier entries may not be applied
 // yet, so it looks only at the entry, and leaves the stream and the consumer to the returned functions.
 func (g *Guard) planConsumerEntry(c seam.ConsumerEntry, self string) (before, after func()) {
-	name := streamName{Account: cmp.Or(c.Client.Service, c.Client.Account), Stream: c.Stream}
-	if !c.Assigned() {
-		g.removals.add(name, c)
-	}
+	name := streamOf(c)
 	assignedHere := slices.Contains(c.Group.Peers, self)
 	var config server.ConsumerConfig
 	if assignedHere {

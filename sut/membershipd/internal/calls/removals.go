@@ -1,54 +1,42 @@
 package calls
 
 import (
-	"encoding/json"
-	"sync"
+	"strings"
+	"time"
 
 	"github.com/unibus/unibus/sut/membershipd/internal/seam"
 )
 
-// This file remembers the latest deletions of consumers for the audit trail. nats-server's advisory for a deletion does
-// not say whether the consumer was durable. The meta group's log entry does, and every node sees that entry before it
-// responds to the client.
+// This file tells the audit trail which durable consumers the clients have deleted. nats-server's advisory for a
+// deletion does not say whether the consumer was durable, but the meta group's log entry does.
 
-// minRemovals is how many of the latest removals a node remembers at least. It is several times the length of the audit
-// trail's queue.
-const minRemovals = 4096
+// maxDeletions is how many deletions may wait for the audit trail, whose own limit on a burst is the same.
+const maxDeletions = 1000
 
-type consumerName struct {
-	streamName
-	consumer string
+// A Deletion is a client's deletion of a durable consumer.
+type Deletion struct {
+	Account, Stream, Consumer string
+	Created                   time.Time // tells consumers of the same name apart
+	User                      string    // as the server names the client, such as by its public key
+	At                        time.Time
 }
 
-type removal struct {
-	created string
-	config  json.RawMessage // decoded only on the node that records the deletion
-}
+// Deletions returns the deletions that commit while this node is the meta leader. Around an election, two nodes may
+// both return one.
+func (g *Guard) Deletions() <-chan Deletion { return g.deletions }
 
-// recentRemovals holds the latest removal of each name. When newer is full, it replaces older.
-type recentRemovals struct {
-	mu           sync.Mutex
-	newer, older map[consumerName]removal
-}
-
-func (r *recentRemovals) add(stream streamName, c seam.ConsumerEntry) {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	if r.newer == nil || len(r.newer) == minRemovals {
-		r.newer, r.older = map[consumerName]removal{}, r.newer
+// noteRemoval runs on the meta leader, under the lock of its Raft node, so it must not wait for the audit trail.
+func (g *Guard) noteRemoval(stream streamName, c seam.ConsumerEntry) {
+	if c.Config().Durable == "" {
+		return
 	}
-	r.newer[consumerName{stream, c.Name}] = removal{c.Created, c.RawConfig}
-}
-
-// DeletedConsumer describes the most recently deleted consumer of a name. created identifies that consumer on all
-// nodes, and is empty if this node remembers no such deletion.
-func (g *Guard) DeletedConsumer(account, stream, consumer string) (created string, temporary bool) {
-	name := consumerName{streamName{account, stream}, consumer}
-	g.removals.mu.Lock()
-	r, known := g.removals.newer[name]
-	if !known {
-		r, known = g.removals.older[name]
+	origin := c.Origin()
+	if !strings.HasPrefix(origin.Subject, "$JS.API.CONSUMER.DELETE.") { // it has reached its inactive_threshold
+		return
 	}
-	g.removals.mu.Unlock()
-	return r.created, known && seam.ConsumerEntry{RawConfig: r.config}.Config().Durable == ""
+	select {
+	case g.deletions <- Deletion{Account: stream.Account, Stream: stream.Stream, Consumer: c.Name,
+		Created: origin.Created, User: origin.Client.User, At: time.Now()}:
+	default:
+	}
 }

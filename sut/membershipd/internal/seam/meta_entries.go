@@ -9,6 +9,7 @@ import (
 	"strconv"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"github.com/nats-io/nats-server/v2/server"
 )
@@ -118,7 +119,6 @@ type ConsumerEntry struct {
 	} `json:"client"`
 	Stream    string          `json:"stream"`
 	Name      string          `json:"name"`
-	Created   string          `json:"created"` // a time, which tells consumers of the same name apart
 	RawConfig json.RawMessage `json:"consumer"`
 	Group     struct {
 		Peers []string `json:"peers"`
@@ -131,6 +131,19 @@ type ConsumerEntry struct {
 func (c ConsumerEntry) Config() (config server.ConsumerConfig) {
 	_ = json.Unmarshal(c.RawConfig, &config) // the server reports an invalid entry
 	return config
+}
+
+// An EntryOrigin has the fields of a [ConsumerEntry] that say which request has caused it.
+type EntryOrigin struct {
+	Client  server.ClientInfo `json:"client"`
+	Subject string            `json:"subject"`
+	Created time.Time         `json:"created"` // of the consumer
+}
+
+// Origin decodes the entry's origin. Only the plan function of [AssignmentHooks.Around] may call it.
+func (c ConsumerEntry) Origin() (origin EntryOrigin) {
+	_ = json.Unmarshal(c.entry.Data[1:], &origin) // the server reports an invalid entry
+	return origin
 }
 
 // Assigned reports whether the entry assigns the consumer rather than removes it.

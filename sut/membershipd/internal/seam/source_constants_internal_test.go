@@ -92,6 +92,7 @@ func TestServerHasMirroredJSON(t *testing.T) {
 		{"streamMsgDelete", reflect.TypeFor[server.JSApiMsgDeleteRequest]()},
 		{"consumerAssignment", reflect.TypeFor[ConsumerEntry]()},
 		{"consumerAssignment", reflect.TypeFor[struct{ State server.ConsumerState }]()}, // see ReserveStart
+		{"consumerAssignment", reflect.TypeFor[EntryOrigin]()},
 		{"ClientInfo", reflect.TypeOf(ConsumerEntry{}.Client)},
 		{"raftGroup", reflect.TypeOf(ConsumerEntry{}.Group)},
 	} {
