@@ -155,18 +155,14 @@ func TestStreamThatVanishesDuringAScaleUp(t *testing.T) {
 		if err := os.RemoveAll(c.confs[node].DataDir); err != nil {
 			t.Fatal(err)
 		}
-		c.lossesAfterStart(node)
-		untilTrue(t, "the node has decided, and has dropped the stream from its inventory", func() bool {
-			inventories, err := os.ReadFile(filepath.Join(c.confs[witness].DataDir, "unreplicated.json"))
-			return err == nil && !strings.Contains(string(inventories), "BUS/"+tc.name)
-		})
+		lost := c.lossesAfterStart(node)
 		s, err := js.Stream(t.Context(), tc.name)
 		if err != nil {
 			t.Fatal(err)
 		}
-		left, lost := s.CachedInfo().State.Msgs, c.nodes[node].status().Store.Lost
-		if t.Logf("%s has %d of %d messages", tc.name, left, tc.messages); (left < tc.messages) != (len(lost) > 0) {
-			t.Errorf("%s: the node reports the losses %q", tc.name, lost)
+		left := s.CachedInfo().State.Msgs
+		if left < tc.messages && len(lost) != 1 || tc.finishes && len(lost) > 0 {
+			t.Errorf("%s has %d of %d messages, and the node reports the losses %q", tc.name, left, tc.messages, lost)
 		}
 	}
 }

@@ -42,6 +42,8 @@ type question struct {
 	Turn bool `json:"turn,omitempty"`
 	// RecallsInventory asks for the inventory that the asking node has last announced, instead of all this.
 	RecallsInventory bool `json:"recalls_inventory,omitempty"`
+	// AsksForCopies asks which of these streams the node has completely, instead of all this. See vanished_scaling.go.
+	AsksForCopies []string `json:"asks_for_copies,omitempty"`
 	// Announces makes this an announcement of the node's Inventory, which gets no answer. See vanished.go.
 	Announces bool     `json:"announces,omitempty"`
 	Inventory []string `json:"inventory,omitempty"`
@@ -59,6 +61,8 @@ type answer struct {
 	Size       int            `json:"size,omitempty"`  // of the cluster; 0 unless the node is ready
 	// ServesClients is StaysReady for a node that may have replicas that are not current.
 	ServesClients bool `json:"serves,omitempty"`
+	// CompleteCopies answers question.AsksForCopies.
+	CompleteCopies map[string]bool `json:"complete_copies,omitempty"`
 	// Inventory answers question.RecallsInventory.
 	Inventory []string `json:"inventory,omitempty"`
 }
@@ -105,6 +109,10 @@ func (g *Guard) testify(q question) answer {
 	}
 	if q.RecallsInventory {
 		a.Inventory = g.inventories.of(q.Node)
+		return a
+	}
+	if len(q.AsksForCopies) > 0 {
+		a.CompleteCopies = g.completeCopies(q.AsksForCopies)
 		return a
 	}
 	if q.AllLogs {

@@ -64,7 +64,9 @@ type Guard struct {
 	peerID         string // this node's name in Raft groups
 	inventories    *inventories
 	streamsAtStart []string // sorted targets; see NoteStreams
-	ledEmpty       emptyLeaders
+	// ledEmpty has the targets of the streams that this node has led without messages. It is nil once the search for
+	// vanished streams is over.
+	ledEmpty atomic.Pointer[sync.Map]
 
 	superseded   map[string]bool // directories that were moved out of the store, and need no repair
 	auditedClean map[string]bool // directories in which the audit found neither damage nor false tombstones

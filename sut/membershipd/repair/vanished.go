@@ -12,6 +12,7 @@ import (
 	"path"
 	"path/filepath"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/nats-io/nats-server/v2/server"
@@ -59,7 +60,8 @@ func (g *Guard) NoteStreams() error {
 	if err != nil {
 		return err
 	}
-	g.streamsAtStart, g.ledEmpty.targets = []string{}, map[string]bool{}
+	g.ledEmpty.Store(&sync.Map{})
+	g.streamsAtStart = []string{}
 	for _, s := range stored {
 		if blocks, _ := s.BlockNumbers(); s.Err == nil || len(blocks) > 0 { // more than an empty directory
 			g.streamsAtStart = append(g.streamsAtStart, s.Target())
@@ -94,27 +96,38 @@ func (g *Guard) KeepInventory(ctx context.Context, nc *nats.Conn, knowsAssignmen
 	if js == nil {
 		return // the server is stopping
 	}
-	var inventory, suspects []string
-	for checked := false; !checked; {
-		if !tick.Wait(ctx, inventoryInterval/4) {
-			return
-		}
-		if knowsAssignments() {
-			var err error
-			if inventory, suspects, err = g.reportVanished(ctx, nc, js); err != nil {
-				g.log.Debug("the search for vanished streams will be retried", "error", err)
+	// insist repeats a step of the search until it succeeds, and returns false if ctx ends first.
+	insist := func(step func() error) bool {
+		for err := step(); err != nil; err = step() {
+			g.log.Debug("the search for vanished streams will be retried", "error", err)
+			if !tick.Wait(ctx, inventoryInterval/4) {
+				return false
 			}
-			checked = err == nil
 		}
+		return true
+	}
+	var inventory, suspects []string
+	searched := insist(func() (err error) {
+		if !knowsAssignments() {
+			return errors.New("this node has not caught up with the meta group")
+		}
+		inventory, suspects, err = g.reportVanished(ctx, nc, js)
+		return err
+	}) && insist(func() error {
+		if len(suspects) > 0 {
+			suspects = g.judgeSuspects(ctx, nc, js, suspects)
+		}
+		if len(suspects) > 0 {
+			return fmt.Errorf("not all peers of %q have answered", suspects)
+		}
+		return g.endSearch()
+	})
+	if !searched {
+		return
 	}
 	for ticks, warned := 0, false; ; ticks++ {
 		previous := inventory
-		undecided := g.decideSuspects(js, suspects)
-		// A decided suspect leaves the inventory: it is either empty, or no longer the only copy.
-		inventory = g.takeInventory(js, slices.DeleteFunc(slices.Clone(previous), func(name string) bool {
-			return slices.Contains(suspects, name) && !slices.Contains(undecided, name)
-		}))
-		suspects = undecided
+		inventory = g.takeInventory(js, previous)
 		if !slices.Equal(inventory, previous) || ticks == 0 || ticks%reannounceTicks == 0 && len(inventory) > 0 {
 			if err := g.announce(nc, inventory); err != nil && !warned && ctx.Err() == nil {
 				g.log.Warn("cannot announce the streams with one replica: their loss may go unreported", "error", err)
@@ -128,7 +141,7 @@ func (g *Guard) KeepInventory(ctx context.Context, nc *nats.Conn, knowsAssignmen
 }
 
 // reportVanished reports the streams of this node's inventory that the store lacked at the start, and returns the rest
-// of the inventory, and the suspects in it. It may be called again after an error.
+// of the inventory, apart from the suspects (vanished_scaling.go). It may be called again after an error.
 func (g *Guard) reportVanished(ctx context.Context, nc *nats.Conn, js *seam.JetStream) (rest, suspects []string,
 	_ error) {
 	inventory, err := g.recallInventory(ctx, nc)
@@ -147,10 +160,12 @@ func (g *Guard) reportVanished(ctx context.Context, nc *nats.Conn, js *seam.JetS
 		case wasOnlyHere:
 			rest = append(rest, a.Group)
 		}
-		if a.Consumer == nil && has(inventory, incarnation(a)) {
-			if rest = append(rest, incarnation(a)); !hadFiles {
-				suspects = append(suspects, incarnation(a))
-			}
+		switch {
+		case a.Consumer != nil || !has(inventory, incarnation(a)):
+		case hadFiles:
+			rest = append(rest, incarnation(a))
+		default:
+			suspects = append(suspects, incarnation(a))
 		}
 	}
 	for _, stream := range slices.Sorted(maps.Keys(vanished)) {
@@ -159,11 +174,18 @@ func (g *Guard) reportVanished(ctx context.Context, nc *nats.Conn, js *seam.JetS
 		}
 	}
 	slices.Sort(rest)
-	// The removal must be durable before the inventory grows, or the next start would miss the newer streams in the file.
+	slices.Sort(suspects)
+	return rest, suspects, nil
+}
+
+// endSearch removes streamsAtStartFile. The removal must be durable before the inventory grows, or the next start would
+// miss the newer streams in the file.
+func (g *Guard) endSearch() error {
 	if err := os.Remove(filepath.Join(g.cfg.DataDir, streamsAtStartFile)); err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return nil, nil, err
+		return err
 	}
-	return rest, suspects, durable.SyncDir(g.cfg.DataDir)
+	g.ledEmpty.Store(nil)
+	return durable.SyncDir(g.cfg.DataDir)
 }
 
 // isOnlyHere reports whether a is a stream or a durable consumer whose only replica is on this node. It excludes the
@@ -253,22 +275,30 @@ func (g *Guard) announce(nc *nats.Conn, groups []string) error {
 
 // recallInventory returns the sorted union of this node's inventories, as this node and the others have stored them.
 func (g *Guard) recallInventory(ctx context.Context, nc *nats.Conn) ([]string, error) {
-	groups := g.inventories.of(g.cfg.Name)
-	if peers := (&others{nc: nc, self: g.cfg.Name, size: g.cfg.ClusterSize()}); peers.size > 1 {
-		// Nodes that are down must not delay the next announcement for long.
-		ctx, cancel := context.WithTimeout(ctx, time.Second)
-		defer cancel()
-		said, err := peers.ask(ctx, question{RecallsInventory: true}, func(answer) bool { return false })
-		if err != nil {
-			return nil, err
-		}
-		if len(said) < peers.size/2 { // together with this node, that is a majority
-			return nil, fmt.Errorf("%d of %d other nodes answered", len(said), peers.size-1)
-		}
-		for _, a := range said {
-			groups = append(groups, a.Inventory...)
-		}
+	said, err := g.askBriefly(ctx, nc, question{RecallsInventory: true})
+	if err != nil {
+		return nil, err
 	}
-	slices.Sort(groups)
-	return groups, nil
+	names := g.inventories.of(g.cfg.Name)
+	for _, a := range said {
+		names = append(names, a.Inventory...)
+	}
+	slices.Sort(names)
+	return names, nil
+}
+
+// askBriefly asks the other nodes, and fails unless those that answer form a majority with this node.
+func (g *Guard) askBriefly(ctx context.Context, nc *nats.Conn, q question) ([]answer, error) {
+	peers := &others{nc: nc, self: g.cfg.Name, size: g.cfg.ClusterSize()}
+	if peers.size <= 1 {
+		return nil, nil
+	}
+	// Nodes that are down must not delay the next announcement for long.
+	ctx, cancel := context.WithTimeout(ctx, time.Second)
+	defer cancel()
+	said, err := peers.ask(ctx, q, func(answer) bool { return false })
+	if err == nil && len(said) < peers.size/2 {
+		err = fmt.Errorf("%d of %d other nodes answered", len(said), peers.size-1)
+	}
+	return said, err
 }
