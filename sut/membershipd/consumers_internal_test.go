@@ -156,9 +156,14 @@ func TestReadersChangeOnlyTheirRolesConsumers(t *testing.T) {
 		{"manager-a", "worker", "orders.old", "", true},
 		{"shop-b", "worker", remove, "", true}, // the others' updates have not taken it from the role
 	} {
+		attempts := 0
 		_, err := insist(t.Context(), func(ctx context.Context) (jetstream.Consumer, error) {
-			if c.filter == remove {
-				return nil, users[c.user].DeleteConsumer(ctx, "ORDERS", c.consumer)
+			if attempts++; c.filter == remove {
+				err := users[c.user].DeleteConsumer(ctx, "ORDERS", c.consumer)
+				if attempts > 1 && errors.Is(err, jetstream.ErrConsumerNotFound) {
+					err = nil // an attempt without an answer has deleted it
+				}
+				return nil, err
 			}
 			return users[c.user].CreateOrUpdateConsumer(ctx, "ORDERS", jetstream.ConsumerConfig{Durable: c.consumer,
 				FilterSubject: c.filter, Description: c.description})
