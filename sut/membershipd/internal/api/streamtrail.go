@@ -15,7 +15,6 @@ import (
 
 	"github.com/unibus/unibus/sut/base/await"
 	"github.com/unibus/unibus/sut/membershipd/control"
-	"github.com/unibus/unibus/sut/membershipd/internal/calls"
 	"github.com/unibus/unibus/sut/membershipd/internal/streams"
 )
 
@@ -53,7 +52,7 @@ type StreamTrail struct {
 	Trail     *Trail
 	Node      string
 	Holder    func(key string) (user string, ok bool)
-	Deletions <-chan calls.Deletion
+	Deletions <-chan streams.ConsumerDeletion
 }
 
 // Run records changes until ctx ends. bus is in the account of the users.
@@ -192,7 +191,7 @@ func (s *StreamTrail) record(text []byte) (c streamChange, ok bool) {
 	return c, changed
 }
 
-func (s *StreamTrail) recordDeletion(d calls.Deletion) streamChange {
+func (s *StreamTrail) recordDeletion(d streams.ConsumerDeletion) streamChange {
 	r := control.AuditRecord{Who: d.User, What: "consumers.delete", When: d.At.UTC(), Node: s.Node,
 		Bucket: trailConsumers, Name: d.Stream + "." + d.Consumer}
 	r.User, _ = s.Holder(r.Who)

@@ -9,7 +9,6 @@ import (
 	"github.com/nats-io/nats.go"
 
 	"github.com/unibus/unibus/sut/membershipd/control"
-	"github.com/unibus/unibus/sut/membershipd/internal/calls"
 	"github.com/unibus/unibus/sut/membershipd/internal/streams"
 )
 
@@ -21,7 +20,7 @@ func TestADeletionThatTwoNodesReportIsRecordedOnce(t *testing.T) {
 	}
 	s := &StreamTrail{Trail: NewTrail(js, slog.New(slog.DiscardHandler), nil),
 		Holder: func(string) (string, bool) { return "", false }}
-	deletion := s.recordDeletion(calls.Deletion{Stream: "S", Consumer: "worker"})
+	deletion := s.recordDeletion(streams.ConsumerDeletion{Stream: "S", Consumer: "worker"})
 	changes := make(chan streamChange, 3)
 	changes <- deletion
 	changes <- deletion

@@ -15,6 +15,7 @@ import (
 	"github.com/unibus/unibus/sut/membershipd/internal/diverged"
 	"github.com/unibus/unibus/sut/membershipd/internal/leadership"
 	"github.com/unibus/unibus/sut/membershipd/internal/seam"
+	"github.com/unibus/unibus/sut/membershipd/internal/streams"
 	"github.com/unibus/unibus/sut/membershipd/internal/tick"
 	"github.com/unibus/unibus/sut/membershipd/internal/workaround"
 )
@@ -42,8 +43,8 @@ type Guard struct {
 	quarantine  *diverged.Dir     // keeps a copy of messages that a repair discards
 	log         *slog.Logger
 	failOn      func(error)
-	reads       *readForwarder // takes direct gets to the stream leader
-	deletions   chan Deletion  // for the audit trail
+	reads       *readForwarder                // takes direct gets to the stream leader
+	deletions   chan streams.ConsumerDeletion // for the audit trail
 
 	mu            sync.Mutex
 	streams       map[streamName]*stream // guarded by mu; see streamFor
@@ -89,7 +90,7 @@ func New(srv *server.Server, workarounds *workaround.Set, owner *leadership.Owne
 	log *slog.Logger, failOn func(error)) *Guard {
 	return &Guard{srv: srv, workarounds: workarounds, leadership: owner, quarantine: quarantine, log: log,
 		failOn: failOn, reads: &readForwarder{srv: srv, log: log}, streams: map[streamName]*stream{},
-		deletions: make(chan Deletion, maxDeletions)}
+		deletions: make(chan streams.ConsumerDeletion, maxDeletions)}
 }
 
 // assignments returns access to the meta group's assignments, or nil until the meta group runs. Hooks

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/unibus/unibus/sut/membershipd/internal/seam"
+	"github.com/unibus/unibus/sut/membershipd/internal/streams"
 )
 
 // This file tells the audit trail which durable consumers the clients have deleted. nats-server's advisory for a
@@ -13,17 +14,9 @@ import (
 // maxDeletions is how many deletions may wait for the audit trail, whose own limit on a burst is the same.
 const maxDeletions = 1000
 
-// A Deletion is a client's deletion of a durable consumer.
-type Deletion struct {
-	Account, Stream, Consumer string
-	Created                   time.Time // tells consumers of the same name apart
-	User                      string    // as the server names the client, such as by its public key
-	At                        time.Time
-}
-
 // Deletions returns the deletions that commit while this node is the meta leader. Around an election, two nodes may
 // both return one.
-func (g *Guard) Deletions() <-chan Deletion { return g.deletions }
+func (g *Guard) Deletions() <-chan streams.ConsumerDeletion { return g.deletions }
 
 // noteRemoval runs on the meta leader, under the lock of its Raft node, so it must not wait for the audit trail.
 func (g *Guard) noteRemoval(stream streamName, c seam.ConsumerEntry) {
@@ -35,7 +28,7 @@ func (g *Guard) noteRemoval(stream streamName, c seam.ConsumerEntry) {
 		return
 	}
 	select {
-	case g.deletions <- Deletion{Account: stream.Account, Stream: stream.Stream, Consumer: c.Name,
+	case g.deletions <- streams.ConsumerDeletion{Account: stream.Account, Stream: stream.Stream, Consumer: c.Name,
 		Created: origin.Created, User: origin.Client.User, At: time.Now()}:
 	default:
 	}
