@@ -31,5 +31,7 @@ func (g *Guard) noteRemoval(stream streamName, c seam.ConsumerEntry) {
 	case g.deletions <- streams.ConsumerDeletion{Account: stream.Account, Stream: stream.Stream, Consumer: c.Name,
 		Created: origin.Created, User: origin.Client.User, At: time.Now()}:
 	default:
+		g.log.Warn("the audit trail lacks a consumer's deletion, because too many are waiting", "account", stream.Account,
+			"stream", stream.Stream, "consumer", c.Name, "user", origin.Client.User)
 	}
 }
