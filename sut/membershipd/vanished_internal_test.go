@@ -3,6 +3,7 @@ package membershipd
 import (
 	"context"
 	"errors"
+	"fmt"
 	"os"
 	"path/filepath"
 	"slices"
@@ -45,26 +46,36 @@ func (c *inProcess) busStreamDir(node int, name string) string {
 func (c *inProcess) lossesAfterStart(node int) []string {
 	c.t.Helper()
 	c.start(node)
+	c.awaitSearch(node)
+	return c.nodes[node].status().Store.Lost
+}
+
+func (c *inProcess) awaitSearch(node int) {
+	c.t.Helper()
 	c.ready(0, 1, 2)
 	untilTrue(c.t, "the node has searched for vanished streams", func() bool {
 		return pathMissing(filepath.Join(c.confs[node].DataDir, "streams-at-start.json"))
 	})
-	return c.nodes[node].status().Store.Lost
 }
 
 // awaitInventories waits until all nodes have recorded that a stream with one replica has messages, or that its named
 // consumer has a state.
 func (c *inProcess) awaitInventories(name, consumer string) {
 	c.t.Helper()
-	for node, conf := range c.confs {
-		js := seam.JetStreamOf(c.nodes[node].running.Load().server.NATS)
-		untilTrue(c.t, conf.Name+" has "+name+" in an inventory", func() bool {
-			inventories, _ := os.ReadFile(filepath.Join(conf.DataDir, "unreplicated.json"))
-			return slices.ContainsFunc(js.Assets(), func(a seam.Asset) bool {
-				return a.Stream == name && a.ConsumerName == consumer && strings.Contains(string(inventories), a.Group)
-			})
-		})
+	for node := range c.confs {
+		c.awaitInventoryAt(node, name, consumer)
 	}
+}
+
+func (c *inProcess) awaitInventoryAt(node int, name, consumer string) {
+	c.t.Helper()
+	js := seam.JetStreamOf(c.nodes[node].running.Load().server.NATS)
+	untilTrue(c.t, c.confs[node].Name+" has "+name+" in an inventory", func() bool {
+		inventories, _ := os.ReadFile(filepath.Join(c.confs[node].DataDir, "unreplicated.json"))
+		return slices.ContainsFunc(js.Assets(), func(a seam.Asset) bool {
+			return a.Stream == name && a.ConsumerName == consumer && strings.Contains(string(inventories), a.Group)
+		})
+	})
 }
 
 // TestVanishedStreamIsReported gives each node an empty disk in turn. Only the stream that had messages on a disk, and
@@ -167,12 +178,88 @@ func TestStreamThatVanishesDuringAScaleUp(t *testing.T) {
 	}
 }
 
+// TestASuspectHidesNoOtherLoss takes the files of a scaled-up stream from one node while the only other replica is down,
+// so that the node cannot know whether the stream has survived. The node must still watch over a newer stream.
+func TestASuspectHidesNoOtherLoss(t *testing.T) {
+	t.Parallel()
+	if testing.Short() {
+		t.Skip("runs a cluster")
+	}
+	c := newInProcess(t, nil)
+	c.startAll()
+	node := c.unreplicatedStream(jetstream.StreamConfig{Name: "SCALED"}, 3)
+	c.awaitInventories("SCALED", "")
+	if _, err := c.busAt(node).UpdateStream(t.Context(), jetstream.StreamConfig{Name: "SCALED", Replicas: 2}); err != nil {
+		t.Fatal(err)
+	}
+	var peer int
+	untilTrue(t, "the scale-up has finished", func() bool {
+		peer = slices.IndexFunc(c.nodes[:], func(n *testNode) bool {
+			return n != c.nodes[node] && n.hasVotingCopy("SCALED", 2, 3)
+		})
+		return peer >= 0
+	})
+	witness := 0 + 1 + 2 - node - peer
+	restartWithout := func(dirs ...string) {
+		c.stop(node)
+		for _, dir := range dirs {
+			if err := os.RemoveAll(dir); err != nil {
+				t.Fatal(err)
+			}
+		}
+		c.start(node)
+	}
+	c.stop(peer)
+	logs, _ := filepath.Glob(filepath.Join(c.confs[node].DataDir, storeFolder, streams.AccountSystem, "_js_", "S-R2F-*"))
+	restartWithout(append(logs, c.busStreamDir(node, "SCALED"))...)
+
+	js, newer := c.busAt(witness), ""
+	for i := 0; newer == ""; i++ {
+		name := fmt.Sprint("NEWER", i)
+		s, err := js.CreateStream(t.Context(), jetstream.StreamConfig{Name: name, Replicas: 1})
+		if err == nil {
+			_, err = js.Publish(t.Context(), name, nil)
+		}
+		if err != nil {
+			t.Fatal(err)
+		}
+		if s.CachedInfo().Cluster.Leader == c.confs[node].Name {
+			newer = name
+		}
+	}
+	c.awaitInventoryAt(witness, newer, "")
+	restartWithout()
+	untilTrue(t, "the node has restarted the newer stream", func() bool {
+		_, err := js.Publish(t.Context(), newer, nil)
+		return err == nil
+	})
+	if lost := c.nodes[node].status().Store.Lost; len(lost) > 0 {
+		t.Fatalf("after a restart, the node reports the losses %q", lost)
+	}
+	restartWithout(c.busStreamDir(node, newer))
+	untilTrue(t, "the node reports a loss", func() bool { return len(c.nodes[node].status().Store.Lost) > 0 })
+	if pathMissing(filepath.Join(c.confs[node].DataDir, "streams-at-start.json")) {
+		t.Fatal("the node has judged SCALED without its peer")
+	}
+
+	c.start(peer)
+	c.awaitSearch(node)
+	if lost := c.nodes[node].status().Store.Lost; len(lost) != 1 || !strings.Contains(lost[0], newer) {
+		t.Errorf("the node reports the losses %q, want only %s", lost, newer)
+	}
+}
+
 // hasVotingCopies reports whether every node has a replica of the stream with a vote and this number of messages.
 func (c *inProcess) hasVotingCopies(name string, messages uint64) bool {
 	return !slices.ContainsFunc(c.nodes[:], func(n *testNode) bool {
-		m, ok := seam.FindStream(n.running.Load().server.NATS, streams.AccountBus, name)
-		return !ok || m.Group() == nil || len(m.Group().VotingPeerNames()) < len(c.nodes) || m.Store().State().Msgs < messages
+		return !n.hasVotingCopy(name, len(c.nodes), messages)
 	})
+}
+
+// hasVotingCopy reports whether the node has a replica with this number of messages, in a group with this many voters.
+func (n *testNode) hasVotingCopy(name string, voters int, messages uint64) bool {
+	m, ok := seam.FindStream(n.running.Load().server.NATS, streams.AccountBus, name)
+	return ok && m.Group() != nil && len(m.Group().VotingPeerNames()) >= voters && m.Store().State().Msgs >= messages
 }
 
 // TestVanishedConsumerIsReported gives each node an empty disk in turn. Only a durable consumer with one replica, whose

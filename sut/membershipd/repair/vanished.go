@@ -77,11 +77,15 @@ func (g *Guard) NoteStreams() error {
 		g.streamsAtStart = slices.DeleteFunc(g.streamsAtStart, func(target string) bool { return !has(earlier, target) })
 	}
 	slices.Sort(g.streamsAtStart)
-	b, _ := json.Marshal(g.streamsAtStart) // strings always can be
-	if err := durable.Replace(file, b); err != nil {
+	if err := g.saveStreamsAtStart(g.streamsAtStart); err != nil {
 		g.log.Warn("cannot record which streams the store has", "error", err)
 	}
 	return nil
+}
+
+func (g *Guard) saveStreamsAtStart(targets []string) error {
+	b, _ := json.Marshal(targets) // strings always can be
+	return durable.Replace(filepath.Join(g.cfg.DataDir, streamsAtStartFile), b)
 }
 
 func has(sorted []string, s string) bool {
@@ -96,46 +100,49 @@ func (g *Guard) KeepInventory(ctx context.Context, nc *nats.Conn, knowsAssignmen
 	if js == nil {
 		return // the server is stopping
 	}
-	// insist repeats a step of the search until it succeeds, and returns false if ctx ends first.
-	insist := func(step func() error) bool {
-		for err := step(); err != nil; err = step() {
-			g.log.Debug("the search for vanished streams will be retried", "error", err)
-			if !tick.Wait(ctx, inventoryInterval/4) {
-				return false
-			}
-		}
-		return true
+	inventory, suspects, err := g.searchVanished(ctx, nc, js, knowsAssignments)
+	if err != nil {
+		return // ctx has ended
 	}
-	var inventory, suspects []string
-	searched := insist(func() (err error) {
-		if !knowsAssignments() {
-			return errors.New("this node has not caught up with the meta group")
-		}
-		inventory, suspects, err = g.reportVanished(ctx, nc, js)
-		return err
-	}) && insist(func() error {
+	var announced []string
+	for ticks, failing := 0, false; ; ticks++ {
 		if len(suspects) > 0 {
 			suspects = g.judgeSuspects(ctx, nc, js, suspects)
 		}
-		if len(suspects) > 0 {
-			return fmt.Errorf("not all peers of %q have answered", suspects)
+		inventory = g.takeInventory(js, inventory)
+		names := inventory
+		if len(suspects) > 0 { // they stay in the inventory, so that a restart examines them again
+			names = slices.Sorted(slices.Values(slices.Concat(inventory, suspects)))
 		}
-		return g.endSearch()
-	})
-	if !searched {
-		return
-	}
-	for ticks, warned := 0, false; ; ticks++ {
-		previous := inventory
-		inventory = g.takeInventory(js, previous)
-		if !slices.Equal(inventory, previous) || ticks == 0 || ticks%reannounceTicks == 0 && len(inventory) > 0 {
-			if err := g.announce(nc, inventory); err != nil && !warned && ctx.Err() == nil {
-				g.log.Warn("cannot announce the streams with one replica: their loss may go unreported", "error", err)
-				warned = true
+		if ticks == 0 || failing || !slices.Equal(names, announced) || ticks%reannounceTicks == 0 && len(names) > 0 {
+			err := g.narrowSearch(js, suspects)
+			if err == nil {
+				err = g.announce(nc, names)
 			}
+			if err != nil && !failing && ctx.Err() == nil {
+				g.log.Warn("cannot announce the streams with one replica: their loss may go unreported", "error", err)
+			}
+			announced, failing = names, err != nil
 		}
 		if !tick.Wait(ctx, inventoryInterval) {
 			return
+		}
+	}
+}
+
+// searchVanished waits until the node has caught up with the meta group, and then retries [Guard.reportVanished] until
+// it succeeds. It fails only if ctx ends.
+func (g *Guard) searchVanished(ctx context.Context, nc *nats.Conn, js *seam.JetStream,
+	knowsAssignments func() bool) (inventory, suspects []string, err error) {
+	for {
+		if knowsAssignments() {
+			if inventory, suspects, err = g.reportVanished(ctx, nc, js); err == nil {
+				return inventory, suspects, nil
+			}
+			g.log.Debug("the search for vanished streams will be retried", "error", err)
+		}
+		if !tick.Wait(ctx, inventoryInterval/4) {
+			return nil, nil, ctx.Err()
 		}
 	}
 }
@@ -178,14 +185,30 @@ func (g *Guard) reportVanished(ctx context.Context, nc *nats.Conn, js *seam.JetS
 	return rest, suspects, nil
 }
 
-// endSearch removes streamsAtStartFile. The removal must be durable before the inventory grows, or the next start would
-// miss the newer streams in the file.
-func (g *Guard) endSearch() error {
+// narrowSearch rewrites streamsAtStartFile so that it lacks only the suspects, or ends the search and removes the file
+// if there are none. The change must be durable before a newer stream is announced. Otherwise the next start would find
+// that stream in the inventory but not in the file, and report it as lost.
+func (g *Guard) narrowSearch(js *seam.JetStream, suspects []string) error {
+	if g.ledEmpty.Load() == nil {
+		return nil // the search has ended
+	}
+	if len(suspects) > 0 {
+		var cleared []string
+		for _, a := range js.Assets() {
+			if a.Consumer != nil || !has(suspects, incarnation(a)) {
+				cleared = append(cleared, path.Join(a.Account, a.Stream, a.ConsumerName))
+			}
+		}
+		return g.saveStreamsAtStart(cleared)
+	}
 	if err := os.Remove(filepath.Join(g.cfg.DataDir, streamsAtStartFile)); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
+	if err := durable.SyncDir(g.cfg.DataDir); err != nil {
+		return err
+	}
 	g.ledEmpty.Store(nil)
-	return durable.SyncDir(g.cfg.DataDir)
+	return nil
 }
 
 // isOnlyHere reports whether a is a stream or a durable consumer whose only replica is on this node. It excludes the
