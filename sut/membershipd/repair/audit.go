@@ -32,6 +32,8 @@ type storedReplica struct {
 	removed    bool
 	why        string      // "" for what the audit found
 	quarantine *quarantine // what the repair replaced; nil before it
+	// foundEmptyAt is when the audit found the stream intact, but empty and behind its Raft snapshot. See empty.go.
+	foundEmptyAt time.Time
 }
 
 func (d *storedReplica) String() string {
@@ -218,6 +220,7 @@ func (d *storedReplica) compareWithLog(ctx context.Context, logs []store.Stream)
 		return
 	}
 	d.why = fmt.Sprintf("it is empty and ends at %d, its Raft snapshot at %d", d.found.Last, state.LastSeq)
+	d.foundEmptyAt = time.Now()
 	d.found.Damaged = []store.Damage{{Kind: store.MissingBlock, Why: d.why}}
 	d.found.Holes = []store.Hole{{After: d.found.Last, First: 1, Last: math.MaxUint32}}
 }

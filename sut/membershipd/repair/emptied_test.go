@@ -137,6 +137,21 @@ func TestEmptyReplicaGetsItsMessages(t *testing.T) {
 	}
 }
 
+// The only other replica is down, and the third node needs this one for a quorum.
+func TestEmptyReplicaDoesNotCostTheQuorum(t *testing.T) {
+	t.Parallel()
+	n := newNodes(t, jetstream.StreamConfig{})
+	n.empty(0, nil)
+	must(t, os.RemoveAll(n.copyOf(2).Dir))
+	n.start(2, repair.PolicyRepair)
+	g, done := n.start(0, repair.PolicyRepair)
+	n.await(done)
+	found, err := n.copyOf(0).Audit(t.Context())
+	if status := g.Status(); err != nil || found.Last != 0 || len(status.Lost)+len(status.Damaged) > 0 {
+		t.Errorf("n1 must still wait for all messages, but it ends at %d and reports %+v (%v)", found.Last, status, err)
+	}
+}
+
 // A block that was written and does not verify may have had messages.
 func TestUnreadableIsNotEmptied(t *testing.T) {
 	t.Parallel()

@@ -31,6 +31,9 @@ func (g *Guard) heal(ctx context.Context, peers *others, d *storedReplica) (err 
 	} else {
 		err = g.healStream(ctx, peers, d)
 	}
+	if errors.Is(err, errCatchesUpLater) {
+		return g.leaveEmpty(d)
+	}
 	if err != nil {
 		return err
 	}
@@ -228,6 +231,9 @@ func (g *Guard) healHole(ctx context.Context, peers *others, d *storedReplica, h
 	case replay:
 		return nil
 	case wait:
+		if d.mayStayEmpty(e) {
+			return errCatchesUpLater
+		}
 		return e.missing()
 	}
 	if do == merge && !d.removed { // the loss must be known after a crash

@@ -18,11 +18,11 @@
 //	no              no             yes              Merge: takes what any copy has, and reports what is lost
 //	no              no             no               Wait: asks again, and says for whom it waits
 //
-// [decide] is this table. A copy has not answered while its node has yet to apply the messages from its
-// Raft log. A stream with one replica waits for no other copy, and Merge keeps all
-// that verifies. A damaged Raft log is replaced as a whole where no node has the single entries any
-// more: by one that goes at least as far, or by the longest if all nodes have answered. Where its end
-// is damaged, nothing tells how far it went, and all must answer.
+// [decide] is this table, and empty.go has its one exception. A copy has not answered while its node has yet to apply
+// the messages from its Raft log. A stream with one replica waits for no other copy, and Merge keeps all that verifies.
+// A damaged Raft log is replaced as a whole where no node has the single entries any more: by one that goes at least as
+// far, or by the longest if all nodes have answered. Where its end is damaged, nothing tells how far it went, and all
+// must answer.
 //
 // No message that verifies is ever removed. A Raft log is cut off at the damage if no other node
 // has it, or if only its end is damaged and no other node has as many entries. Damaged blocks are
