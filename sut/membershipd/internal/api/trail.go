@@ -24,9 +24,13 @@ import (
 
 const (
 	auditInterval = 5 * time.Second // between two looks without a hint
-	auditTimeout  = 2 * time.Second
-	auditRetry    = 2 * time.Second // between two attempts to add a record
-	auditSlack    = time.Minute     // by which the clocks of two streams' leaders may differ
+	// auditPace is the least time between the starts of two looks. A look that finds a change costs about a dozen
+	// requests, far more than the change itself, so a burst of changes is copied in batches. It must be well below
+	// carryTimeout.
+	auditPace    = 100 * time.Millisecond
+	auditTimeout = 2 * time.Second
+	auditRetry   = 2 * time.Second // between two attempts to add a record
+	auditSlack   = time.Minute     // by which the clocks of two streams' leaders may differ
 	// auditPatience is how long the audit stream's leader may refuse all records of a bucket before
 	// it must step down. A leader refuses a conditional write while another one to the same subject
 	// is in progress. If it never hears the end of one, it would refuse for ever.
@@ -81,7 +85,7 @@ func NewTrail(js streams.Client, log *slog.Logger, leading func() bool) *Trail {
 	}
 }
 
-// Kick copies new changes now.
+// Kick copies new changes now, or within auditPace during a burst.
 func (a *Trail) Kick() {
 	select {
 	case a.kicks <- struct{}{}:
@@ -99,6 +103,7 @@ func (a *Trail) Run(ctx context.Context) error {
 	t := time.NewTicker(auditInterval)
 	defer t.Stop()
 	for {
+		began := time.Now()
 		if a.leading() {
 			for _, bucket := range streams.AuditedBuckets {
 				if err := a.catchUp(ctx, bucket); ctx.Err() == nil {
@@ -111,6 +116,9 @@ func (a *Trail) Run(ctx context.Context) error {
 			return nil
 		case <-a.kicks:
 		case <-t.C:
+		}
+		if !await.Sleep(ctx, auditPace-time.Since(began)) {
+			return nil
 		}
 	}
 }
