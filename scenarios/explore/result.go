@@ -112,20 +112,28 @@ func (r *Result) fail(claim, code string, all ...symptom) {
 			s.errors = r.logs.recent(s.at)
 			s = r.matchKnownBug(f, s)
 		}
-		if !slices.ContainsFunc(r.Failed, func(o Failure) bool {
-			if s.loss && !r.symptoms[o].loss { // the other failure may be excused
-				return false
-			}
-			follows := s.stream != "" && o.Claim == claim && r.symptoms[o].stream == s.stream && r.Known(o) == ""
-			sameBug := r.Known(o) == s.known
-			if s.lossInExperiment {
-				sameBug = r.Known(o) == ""
-			}
-			return o == f || follows || o.Name() == f.Name() && r.symptoms[o].identity == s.identity && sameBug
-		}) {
+		if !slices.ContainsFunc(r.Failed, func(earlier Failure) bool { return r.covers(earlier, f, s) }) {
 			r.Failed, r.symptoms[f] = append(r.Failed, f), s
 		}
 	}
+}
+
+// covers reports whether an earlier failure of the run makes it needless to report f, whose symptom is s.
+func (r *Result) covers(earlier, f Failure, s symptom) bool {
+	seen, knownBug := r.symptoms[earlier], r.Known(earlier)
+	switch {
+	case s.loss && !seen.loss: // the earlier failure may be excused
+		return false
+	case earlier == f:
+		return true
+	case s.stream != "" && seen.stream == s.stream && earlier.Claim == f.Claim && knownBug == "":
+		return true // the stream is already known to be wrong
+	case earlier.Name() != f.Name() || seen.identity != s.identity:
+		return false
+	case s.lossInExperiment:
+		return knownBug == ""
+	}
+	return knownBug == s.known
 }
 
 // lostUnsynced reports whether membershipd has told of a loss in a stream with persist_mode async. A power
