@@ -181,6 +181,9 @@ type others struct {
 	self    string
 	size    int // of the cluster; a ready node corrects it, because members may have come or gone meanwhile
 
+	// present names the nodes that have answered in this round of the repair; see [others.askPresent].
+	present []string
+
 	nc   *nats.Conn
 	stop func()
 }

@@ -1,7 +1,9 @@
 package repair
 
 import (
+	"context"
 	"errors"
+	"slices"
 	"time"
 )
 
@@ -23,13 +25,36 @@ const emptyPatience = 10 * time.Second
 // errCatchesUpLater means that the repair leaves an empty replica to the running server.
 var errCatchesUpLater = errors.New("the replica will catch up after the start")
 
-// mayStayEmpty reports whether the node should stop waiting for more testimonies about this replica. Without a
-// majority of the nodes, the cluster cannot work anyway, so the wait goes on.
+// askPresent is [others.ask], except that it waits for a silent node only once in each round of the repair. Otherwise
+// each of many empty replicas would delay the start by a timeout.
+func (o *others) askPresent(ctx context.Context, q question, enough func(answer) bool) ([]answer, error) {
+	awaited := slices.Clone(o.present)
+	said, err := o.ask(ctx, q, func(a answer) bool {
+		awaited = slices.DeleteFunc(awaited, func(node string) bool { return node == a.Node })
+		return enough(a) || len(o.present) > 0 && len(awaited) == 0
+	})
+	if len(o.present) == 0 && !slices.ContainsFunc(said, enough) {
+		for _, a := range said {
+			o.present = append(o.present, a.Node)
+		}
+	}
+	return said, err
+}
+
+// mayStayEmpty reports whether the node should stop waiting for more testimonies about this replica. The wait goes on
+// if all replicas have answered, because no node would be left to repair the stream. It also goes on without a majority
+// of the nodes, because the cluster cannot work then anyway.
 func (d *storedReplica) mayStayEmpty(e evidence) bool {
-	if d.foundEmptyAt.IsZero() || d.Config.Replicas < 2 { // a single replica leads without catching up
+	if d.foundEmptyAt.IsZero() || time.Since(d.foundEmptyAt) < emptyPatience {
 		return false
 	}
-	return len(e.others)+1 > e.nodes/2 && time.Since(d.foundEmptyAt) > emptyPatience
+	replicasHeard := 1
+	for _, t := range e.others {
+		if t.HasCopy {
+			replicasHeard++
+		}
+	}
+	return replicasHeard < d.Config.Replicas && len(e.others)+1 > e.nodes/2
 }
 
 // leaveEmpty ends the repair of an empty replica. The quarantine has no messages, because the replica had none.

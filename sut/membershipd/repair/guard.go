@@ -197,6 +197,7 @@ func (g *Guard) untilWhole(ctx context.Context, connect streams.Connector, damag
 	defer t.Stop()
 	for why := strings.Join(list(damaged), "; "); ; {
 		g.SetReason("this node repairs its store: " + why)
+		peers.present = nil
 		var left []string
 		damaged = slices.DeleteFunc(damaged, func(d *storedReplica) bool {
 			err := repair(ctx, peers, d)

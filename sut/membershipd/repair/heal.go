@@ -273,7 +273,11 @@ func (o *others) testimonies(ctx context.Context, d *storedReplica, h store.Hole
 	if replicas == 1 {
 		q.Created = d.Config.Created
 	}
-	said, err := o.ask(ctx, q, whole)
+	ask := o.ask
+	if !d.foundEmptyAt.IsZero() {
+		ask = o.askPresent
+	}
+	said, err := ask(ctx, q, whole)
 	if err == nil && replicas == 1 && first && !slices.ContainsFunc(said, whole) {
 		said, err = o.ask(ctx, q, whole) // the routes may have been missing, and the node will not wait
 	}
