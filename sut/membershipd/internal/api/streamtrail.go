@@ -25,9 +25,13 @@ const (
 	streamInterval = 10 * time.Second
 
 	// Each replaced, renamed or deleted object is a purge, and a replicated write for each would cost more than the
-	// purge itself. So a node pauses after each write to the trail, and writes the changes of that pause together.
+	// purge itself. So a node pauses after it has recorded a purge, and writes the changes of that pause together.
 	writePause     = 50 * time.Millisecond
 	changesInWrite = 100
+
+	// drainTimeout is how long a stopping node goes on recording the changes that are waiting.
+	drainTimeout = 2 * time.Second
+	drainPoll    = time.Millisecond
 
 	trailStreams   = "streams"
 	trailConsumers = "consumers"
@@ -55,19 +59,25 @@ type StreamTrail struct {
 	Deletions <-chan streams.ConsumerDeletion
 }
 
-// Run records changes until ctx ends. bus is in the account of the users.
+// Run records changes until ctx ends, and then the changes that are still waiting. bus is in the account of the users.
 func (s *StreamTrail) Run(ctx context.Context, bus *nats.Conn) error {
 	reports := make(chan *nats.Msg, streamRecords)
 	sub, err := bus.ChanQueueSubscribe(server.JSAuditAdvisory, "unibus", reports)
 	if err != nil {
 		return fmt.Errorf("listen for changes of streams: %w", err)
 	}
-	defer sub.Unsubscribe() //nolint:errcheck // the connection is about to close
+	writing, stopWriting := context.WithCancel(context.WithoutCancel(ctx))
+	defer stopWriting()
+	context.AfterFunc(ctx, func() {
+		_ = sub.Drain() // the other nodes get the reports from now on; it fails only on a closed connection
+		await.Sleep(writing, drainTimeout)
+		stopWriting()
+	})
 	changes := make(chan streamChange, streamRecords)
 	var sifting sync.WaitGroup
 	defer sifting.Wait()
-	sifting.Go(func() { s.sift(ctx, reports, changes) })
-	s.write(ctx, changes)
+	sifting.Go(func() { s.sift(writing, ctx.Done(), reports, changes) })
+	s.write(writing, changes)
 	return nil
 }
 
@@ -77,14 +87,20 @@ type streamChange struct {
 	id string
 }
 
-// sift passes on the reports that need a record, until ctx ends. It runs ahead of write, during whose pauses the far
-// more frequent reports of reads would overflow the subscription.
-func (s *StreamTrail) sift(ctx context.Context, reports <-chan *nats.Msg, changes chan<- streamChange) {
+// sift passes on the reports that need a record. It runs ahead of write, during whose pauses the far more frequent
+// reports of reads would overflow the subscription.
+//
+// Once stopping is closed, it goes on until write has caught up or ctx has ended. That is because a stopping node stays
+// the meta leader until write is done, and no other node records the deletions meanwhile.
+func (s *StreamTrail) sift(ctx context.Context, stopping <-chan struct{}, reports <-chan *nats.Msg,
+	changes chan<- streamChange) {
 	defer close(changes)
 	for {
 		select {
-		case <-ctx.Done():
-			return
+		case <-stopping:
+			if len(reports)+len(s.Deletions) == 0 && (len(changes) == 0 || !await.Sleep(ctx, drainPoll)) {
+				return
+			}
 		case m := <-reports:
 			if c, ok := s.record(m.Data); ok {
 				changes <- c
@@ -97,7 +113,7 @@ func (s *StreamTrail) sift(ctx context.Context, reports <-chan *nats.Msg, change
 	}
 }
 
-// write takes all changes, but records none after ctx has ended.
+// write takes all changes, but only logs the ones that it cannot record before ctx ends.
 func (s *StreamTrail) write(ctx context.Context, changes <-chan streamChange) {
 	// Purges in object stores are ordinary traffic. They have a limit of their own, or they would use up the limit
 	// for the changes that operators look for.
@@ -105,7 +121,7 @@ func (s *StreamTrail) write(ctx context.Context, changes <-chan streamChange) {
 	objectPurges, otherChanges, missed := newLimit(), newLimit(), false
 	var unwritten []streamChange
 	flush := func() {
-		if len(unwritten) == 0 || ctx.Err() != nil {
+		if len(unwritten) == 0 {
 			return
 		}
 		var following []control.AuditRecord
@@ -113,10 +129,16 @@ func (s *StreamTrail) write(ctx context.Context, changes <-chan streamChange) {
 			following = append(following, c.AuditRecord)
 		}
 		s.Trail.appendOnce(ctx, unwritten[0].AuditRecord, unwritten[0].id, following...)
-		unwritten = nil
-		if len(changes) < changesInWrite {
+		if ctx.Err() != nil {
+			for _, c := range unwritten {
+				s.Trail.log.Warn("audit: this node stops, and may not have recorded a change", "what", c.What,
+					"name", c.Name, "by", c.Who)
+			}
+		}
+		if unwritten[len(unwritten)-1].What == purgeStream && len(changes) < changesInWrite {
 			await.Sleep(ctx, writePause)
 		}
+		unwritten = nil
 	}
 	for c := range changes {
 		// A consumer's record may be a repeat, and a write with a repeated ID stores none of its records.
@@ -129,7 +151,6 @@ func (s *StreamTrail) write(ctx context.Context, changes <-chan streamChange) {
 			limit = objectPurges
 		}
 		switch {
-		case ctx.Err() != nil:
 		case limit.Allow():
 			missed = false
 			unwritten = append(unwritten, c)

@@ -1,9 +1,11 @@
 package api
 
 import (
+	"context"
 	"encoding/json"
 	"log/slog"
 	"strconv"
+	"strings"
 	"testing"
 
 	"github.com/nats-io/nats.go"
@@ -34,6 +36,32 @@ func TestADeletionThatTwoNodesReportIsRecordedOnce(t *testing.T) {
 		if err != nil || json.Unmarshal(m.Data, &r) != nil || r.Name != want {
 			t.Fatalf("record %d is %s, want one for %s: %v", i+1, m.Data, want, err)
 		}
+	}
+}
+
+func TestAStoppingNodeRecordsTheWaitingDeletions(t *testing.T) {
+	t.Parallel()
+	js := oneServer(t, false)
+	if err := js.CreateStream(t.Context(), streams.AuditConfig(1)); err != nil {
+		t.Fatal(err)
+	}
+	const count = 5
+	deletions := make(chan streams.ConsumerDeletion, count)
+	for i := range count {
+		deletions <- streams.ConsumerDeletion{Account: streams.AccountBus, Stream: "S", Consumer: strconv.Itoa(i)}
+	}
+	var log strings.Builder
+	s := &StreamTrail{Trail: NewTrail(js, slog.New(slog.NewTextHandler(&log, nil)), nil), Deletions: deletions,
+		Holder: func(string) (string, bool) { return "", false }}
+	ctx, cancel := context.WithCancel(t.Context())
+	cancel()
+	if err := s.Run(ctx, js.NC); err != nil {
+		t.Fatal(err)
+	}
+	// On a starved machine, drainTimeout can pass. The log then has the rest.
+	last, err := js.Last(t.Context(), streams.AuditStream, streams.AuditSubject(trailConsumers))
+	if logged := strings.Count(log.String(), "consumers.delete"); err != nil || int(last.Seq)+logged < count {
+		t.Errorf("of %d deletions, %d are recorded and %d are logged: %v", count, last.Seq, logged, err)
 	}
 }
 
