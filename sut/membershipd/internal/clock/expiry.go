@@ -7,6 +7,7 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 
+	"github.com/unibus/unibus/sut/membershipd/internal/mutant"
 	"github.com/unibus/unibus/sut/membershipd/internal/seam"
 	"github.com/unibus/unibus/sut/membershipd/internal/streams"
 	"github.com/unibus/unibus/sut/membershipd/internal/tick"
@@ -66,6 +67,9 @@ func aheadOfAny(offsets []offset) bool {
 // HoldExpiry keeps the application's streams on this node from expiring messages while its clock may be ahead. It
 // returns when ctx ends.
 func (c *Monitor) HoldExpiry(ctx context.Context, srv *server.Server) {
+	if mutant.Planted == mutant.ForgottenKept { // a deliberate bug, which would have no effect if nothing expired early
+		return
+	}
 	for c.leaves(ctx) && ctx.Err() == nil {
 		if c.doubt.holds() {
 			c.holdExpiryWhileInDoubt(ctx, srv)

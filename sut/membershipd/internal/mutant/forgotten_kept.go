@@ -2,6 +2,6 @@
 
 package mutant
 
-// Planted: after its clock was wrong, a node starts with its present replicas, although they may
-// have deleted messages too early.
+// Planted: a node expires messages while its clock is ahead, and afterwards starts with its present
+// replicas.
 const Planted = ForgottenKept
