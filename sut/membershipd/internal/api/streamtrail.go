@@ -31,7 +31,6 @@ const (
 
 	// drainTimeout is how long a stopping node goes on recording the changes that are waiting.
 	drainTimeout = 2 * time.Second
-	drainPoll    = time.Millisecond
 
 	trailStreams   = "streams"
 	trailConsumers = "consumers"
@@ -68,15 +67,20 @@ func (s *StreamTrail) Run(ctx context.Context, bus *nats.Conn) error {
 	}
 	writing, stopWriting := context.WithCancel(context.WithoutCancel(ctx))
 	defer stopWriting()
+	receiving, stopSifting := context.WithCancel(writing)
+	defer stopSifting()
 	context.AfterFunc(ctx, func() {
-		_ = sub.Drain() // the other nodes get the reports from now on; it fails only on a closed connection
+		// The other nodes get the reports from now on. Both calls fail only if the server has stopped.
+		_ = sub.Drain()
+		_ = bus.FlushTimeout(drainTimeout) // waits for the reports that are on their way
+		stopSifting()
 		await.Sleep(writing, drainTimeout)
 		stopWriting()
 	})
 	changes := make(chan streamChange, streamRecords)
 	var sifting sync.WaitGroup
 	defer sifting.Wait()
-	sifting.Go(func() { s.sift(writing, ctx.Done(), reports, changes) })
+	sifting.Go(func() { s.sift(receiving, reports, changes) })
 	s.write(writing, changes)
 	return nil
 }
@@ -89,16 +93,13 @@ type streamChange struct {
 
 // sift passes on the reports that need a record. It runs ahead of write, during whose pauses the far more frequent
 // reports of reads would overflow the subscription.
-//
-// Once stopping is closed, it goes on until write has caught up or ctx has ended. That is because a stopping node stays
-// the meta leader until write is done, and no other node records the deletions meanwhile.
-func (s *StreamTrail) sift(ctx context.Context, stopping <-chan struct{}, reports <-chan *nats.Msg,
-	changes chan<- streamChange) {
+// Once ctx has ended, it returns as soon as no report is waiting.
+func (s *StreamTrail) sift(ctx context.Context, reports <-chan *nats.Msg, changes chan<- streamChange) {
 	defer close(changes)
 	for {
 		select {
-		case <-stopping:
-			if len(reports)+len(s.Deletions) == 0 && (len(changes) == 0 || !await.Sleep(ctx, drainPoll)) {
+		case <-ctx.Done():
+			if len(reports)+len(s.Deletions) == 0 {
 				return
 			}
 		case m := <-reports:
