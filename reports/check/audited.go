@@ -85,9 +85,12 @@ func (c Audited) judge(h *history.History) (judgement, error) {
 		}
 		recorded[ch] = true
 	}
-	missing.total = len(confirmed)
 	for op := range operations(h, c.Target, writes...) {
-		if wrote(op) && !recorded[change{c.Target + "/" + op.Key, op.Seq}] {
+		if !wrote(op) {
+			continue
+		}
+		missing.total++ // more than len(confirmed) if a faulty cluster has used a revision twice
+		if !recorded[change{c.Target + "/" + op.Key, op.Seq}] {
 			missing.add(atOps(op), "%s at revision %d", op.Key, op.Seq)
 		}
 	}

@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"math/rand/v2"
+	"net/http"
 	"slices"
 	"strings"
 
@@ -62,15 +63,15 @@ func (c Converged) judge(h *history.History) (judgement, error) {
 		at, wait := atTime(e.At), Span{e.At - nanos(v.Seconds), e.At}
 		switch {
 		case c.underReplicated(v):
-			wrong, why = under, fmt.Sprintf("the smallest R was %d", v.Replicas)
+			wrong, why = under, cmp.Or(v.Why, fmt.Sprintf("the smallest R was %d", v.Replicas))
 		case !v.OK || !v.Current || len(v.Ready) < cmp.Or(v.Members, c.Nodes, defaultNodes) || c.buckets() > v.Buckets:
-			said := complaint(h, e.At, v)
-			at = at.about(About{Event: &e, Quote: said})
-			wrong, why = failed, said+fmt.Sprintf("ready: %s; all replicas current: %t; %s",
-				orDash(strings.Join(v.Ready, ", ")), v.Current, orDash(v.Why))
-			if c.Buckets >= 0 {
-				why += fmt.Sprintf("; buckets: %d", v.Buckets)
+			said, byNATS := complaint(h, e.At, v)
+			about := About{Event: &e}
+			if byNATS { // for membershipd, exploration quotes the log instead
+				about.Quote = said + "; "
 			}
+			at = at.about(about)
+			wrong, why = failed, text.JoinSome("; ", unmetCondition(v), said)
 			if diverged := v.Current && !v.Identical && !agreedAtEnd(h); !v.OK && !diverged {
 				at = at.withDelays(abandonedWaitDelay(wait))
 			}
@@ -100,20 +101,34 @@ func (c Converged) judge(h *history.History) (judgement, error) {
 	}, nil
 }
 
-// complaint quotes the last error that /healthz gave before a time, of a node that was not ready
-// then. It is "" without one.
-func complaint(h *history.History, at int64, v history.Convergence) (text string) {
+// unmetCondition says why a cluster had not converged.
+func unmetCondition(v history.Convergence) string {
+	if v.Why != "" {
+		return v.Why
+	}
+	return fmt.Sprintf("ready: %s; all replicas current: %t; buckets: %d", orDash(strings.Join(v.Ready, ", ")), v.Current,
+		v.Buckets)
+}
+
+// complaint quotes the last reason that a node gave for not being ready, among the nodes that were not ready at the
+// given time. It is "" without such a reason. nats-server answers in JSON, and membershipd with one reason on each line.
+func complaint(h *history.History, at int64, v history.Convergence) (said string, byNATS bool) {
 	if v.Members > 0 && len(v.Ready) >= v.Members { // any other node has been removed
-		return ""
+		return "", false
 	}
-	for _, s := range h.Health {
-		var answer struct{ Error string }
-		if s.At <= at && s.Probe == "ready" && !slices.Contains(v.Ready, s.Node) &&
-			json.Unmarshal([]byte(s.Reason), &answer) == nil && answer.Error != "" {
-			text = fmt.Sprintf("%s says %q; ", s.Node, answer.Error)
+	for _, s := range slices.Backward(h.Health) {
+		refused := s.Probe == "ready" && s.Code >= http.StatusBadRequest && s.Reason != ""
+		if !refused || s.At > at || slices.Contains(v.Ready, s.Node) {
+			continue
 		}
+		var answer struct{ Error string }
+		if json.Unmarshal([]byte(s.Reason), &answer) == nil && answer.Error != "" {
+			return fmt.Sprintf("%s says %q", s.Node, answer.Error), true
+		}
+		first, _, _ := strings.Cut(s.Reason, "\n")
+		return fmt.Sprintf("%s says %q", s.Node, first), false
 	}
-	return text
+	return "", false
 }
 
 func (c Converged) buckets() int { return cmp.Or(c.Buckets, defaultBuckets) }

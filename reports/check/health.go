@@ -65,8 +65,11 @@ func (c HealthCheck) judge(h *history.History) (judgement, error) {
 	if graced.length() <= 0 {
 		return judgement{}, inconclusive(CodeNoMark, "The window is shorter than the grace of %g s.", c.GraceSeconds)
 	}
-	wrong := newViolation(c.code(), promiseLive,
-		"{answer|answers} on the %s endpoint {was|were} wrong (want %s)", c.Probe, c.Want)
+	wrongAnswer := "200"
+	if c.wants200() {
+		wrongAnswer = "not 200"
+	}
+	wrong := newViolation(c.code(), promiseLive, "{answer|answers} on the %s endpoint {was|were} %s", c.Probe, wrongAnswer)
 	if wrong.code == CodeReadyNoQuorum {
 		wrong.promise = promiseHealth
 	}
@@ -103,6 +106,8 @@ func (c HealthCheck) judge(h *history.History) (judgement, error) {
 		wrong.total, strings.Join(c.Nodes, ", "), c.Probe, seconds(graced.length()), c.Want)
 	return j, nil
 }
+
+func (c HealthCheck) wants200() bool { return c.Want == WantAlways200 || c.Want == WantEnds200 }
 
 // code is that of an answer which the claim does not want.
 func (c HealthCheck) code() string {
@@ -154,9 +159,8 @@ func (c HealthCheck) judgeAnswers(samples []history.Health, wrong *violation) {
 	if c.Want == WantEnds200 || c.Want == WantEndsNot200 {
 		samples = samples[len(samples)-1:]
 	}
-	want200 := c.Want == WantAlways200 || c.Want == WantEnds200
 	for _, x := range samples {
-		if is200(x) != want200 && (c.Want != WantAlways200 || x.Code != 0 || !maySkip) {
+		if is200(x) != c.wants200() && (c.Want != WantAlways200 || x.Code != 0 || !maySkip) {
 			at := atTime(x.At)
 			switch {
 			case x.Code == 0:
@@ -184,9 +188,11 @@ func (c HealthCheck) judgeReasons(samples []history.Health, missing *violation) 
 	}
 	if len(c.ReasonContains) > 0 && !lastNamed && (refused == 0 || float64(named) < enoughReasons*float64(refused)) {
 		last := samples[len(samples)-1]
-		missing.add(atTime(last.At),
-			"%s gave an expected reason in %d of %d {refusal|refusals}; its last answer was %d: %s", last.Node,
-			named, refused, last.Code, quoteAnswer(last))
+		gave := "never answered 503"
+		if refused > 0 {
+			gave = text.Sprintf("gave an expected reason in %d of %d {refusal|refusals}", named, refused)
+		}
+		missing.add(atTime(last.At), "%s %s; its last answer was %d: %s", last.Node, gave, last.Code, quoteAnswer(last))
 	}
 }
 

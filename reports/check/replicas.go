@@ -276,7 +276,7 @@ func describe(r history.Replica) string {
 	}
 	s := text.Sprintf("%d {message|messages} from %d to %d", r.Msgs, r.First, r.Last)
 	if r.Source == history.SourceBlocks {
-		return s + ", digest " + r.Digest
+		return fmt.Sprintf("%s, digest %.12s", s, r.Digest)
 	}
 	return text.Sprintf("%s, %d {byte|bytes}", s, r.Bytes)
 }
