@@ -2,6 +2,7 @@ package render
 
 import (
 	"fmt"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -68,11 +69,16 @@ type distinctFailure struct {
 	alike []string // claim IDs
 }
 
-// distinctFailures returns the proof's failures in their order, and merges those with the same code and observation.
+// countPattern matches a number that stands alone, unlike the digit in "n1".
+var countPattern = regexp.MustCompile(`\b\d+\b`)
+
+// distinctFailures returns the proof's failures in their order. It merges the failures that have the same code, and
+// whose observations differ at most in their counts.
 func distinctFailures(p reports.Proof) (all []distinctFailure) {
 	for _, d := range p.Failures() {
 		i := slices.IndexFunc(all, func(f distinctFailure) bool {
-			return f.Code == d.Code && f.Observed == d.Observed && f.Fix == d.Fix && slices.Equal(f.Output, d.Output)
+			sameWords := countPattern.ReplaceAllString(f.Observed, "") == countPattern.ReplaceAllString(d.Observed, "")
+			return f.Code == d.Code && sameWords && f.Fix == d.Fix && slices.Equal(f.Output, d.Output)
 		})
 		if i < 0 {
 			all = append(all, distinctFailure{Diagnosis: d})

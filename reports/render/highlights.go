@@ -3,6 +3,7 @@ package render
 import (
 	"cmp"
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/unibus/unibus/reports"
@@ -13,10 +14,26 @@ import (
 
 // lead is the reason of the status, for reports in which the diagnoses follow.
 func lead(p reports.Proof) string {
-	if failed := p.Failed(); p.Status == reports.StatusFail && len(failed) > 0 && !p.EndedEarly() {
-		return reports.ClaimIDs(failed) + " failed."
+	failed := p.Failed()
+	if p.Status != reports.StatusFail || len(failed) == 0 {
+		return p.Reason()
+	}
+	claims := reports.ClaimIDs(failed) + " failed."
+	if !p.EndedEarly() {
+		return claims
+	}
+	if step, cause, _ := strings.Cut(p.Stopped, `": `); len(p.Evidence.Errors) == 0 && isDiagnosed(p, cause) {
+		return claims + " " + step + `".`
 	}
 	return p.Reason()
+}
+
+// isDiagnosed reports whether the evidence of a failure shows the cause of an early stop, so that the lead need not.
+func isDiagnosed(p reports.Proof, cause string) bool {
+	_, detail, ok := strings.Cut(cause, ": ") // the detail follows words such as "not converged after 1m0s"
+	return ok && slices.ContainsFunc(p.Failures(), func(d reports.Diagnosis) bool {
+		return len(d.Evidence) > 0 && strings.Contains(d.Evidence[0].Text, strings.TrimSuffix(detail, "."))
+	})
 }
 
 const warningWord = "WARNING"

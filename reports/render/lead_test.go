@@ -131,6 +131,24 @@ func TestEarlyEndHidesNoOtherProblem(t *testing.T) {
 	sample.WantInOrder(t, all, "no leader", "no-such-checker")
 }
 
+func TestAFailedStartIsExplainedOnceInTheNodesWords(t *testing.T) {
+	const unmet = "0 of 3 nodes are ready"
+	h := sample.SmallHistory()
+	h.Health = append(h.Health, history.Health{Node: "n2", Probe: "ready", At: 7 * second, Code: 503,
+		Reason: "no quorum\nthe users are not loaded yet"})
+	gaveUp := history.ConvergedEvent("first start", history.Convergence{Seconds: 6, Why: unmet})
+	gaveUp.At = 8 * second
+	h.Events = append(h.Events, gaveUp)
+	stopEarly(h, "not converged after 1m0s: "+unmet)
+	p, _ := sample.Outputs(t, h, sample.Evidence("node-kill", needsMark("open"),
+		sample.Positive("converged", "The cluster recovers.", check.Converged{})))
+	got := strings.Join(strings.Fields(render.Headline([]reports.Proof{p})), " ")
+	if strings.Count(got, unmet) != 1 || !strings.Contains(got, unmet+`; n2 says "no quorum"`) ||
+		!strings.Contains(got, `stopped early at the step "inject kill".`) {
+		t.Error(got)
+	}
+}
+
 func TestCausesComeFirst(t *testing.T) {
 	h := sample.SmallHistory()
 	h.Items = h.Items[1:]
@@ -201,5 +219,17 @@ func TestNoTimeForWhatDidNotHappen(t *testing.T) {
 	table := render.Table([]reports.Proof{p}, render.Claims)
 	if strings.Contains(table, " 0 s") || len(p.Timings()) > 0 {
 		t.Errorf("timings %v\n%s", p.Timings(), table)
+	}
+}
+
+func TestAControlThatFailsForAnotherCauseIsNotSaidToHold(t *testing.T) {
+	h := sample.SmallHistory()
+	h.Items = h.Items[1:]
+	h.Drains[0].Items--
+	control := sample.Intact()
+	control.Expect, control.ExpectCode = check.Fail, check.CodeDuplicated
+	p := sample.Proof(t, sample.Evidence("node-kill", control), h)
+	if got := render.Table([]reports.Proof{p}, render.Brief); !strings.Contains(got, "FAIL, other cause") {
+		t.Error(got)
 	}
 }

@@ -260,6 +260,8 @@ func verdictWord(r reports.ClaimResult, notRun bool) (word, tone string) {
 		return "NOT RUN", toneMuted
 	case r.Claim.NegativeControl() && r.Satisfied:
 		return "FAIL, expected", toneGood
+	case r.Claim.NegativeControl() && r.Result.Verdict == check.Fail:
+		return "FAIL, other cause", toneBad
 	case r.Claim.NegativeControl() && !r.Stalled():
 		return "DID NOT FAIL", toneBad
 	case r.Satisfied && r.Claim.Information: // it cannot fail the run, so it is not shown as a pass

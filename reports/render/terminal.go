@@ -101,7 +101,9 @@ func (s screen) headline(proofs []reports.Proof, nextCommand func(reports.Proof)
 			rest += s.wrap("", line)
 		}
 	}
-	blocks = append(blocks, rest)
+	if rest != "" {
+		blocks = append(blocks, rest)
+	}
 	if hasFailure {
 		blocks = append(blocks, s.closingBlock(gravest, nextCommand(gravest))+"\n")
 	}

@@ -50,12 +50,13 @@ func TestAFailedRunEndsWithTheCauseAndItsConsequences(t *testing.T) {
 }
 
 func TestOneFailureOfSeveralRoundsIsDescribedOnce(t *testing.T) {
-	round := func(claim string) reports.Diagnosis {
-		return reports.Diagnosis{Claim: claim, Code: check.CodeNoReason, Observed: "It gave no reason."}
+	round := func(claim, who string) reports.Diagnosis {
+		return reports.Diagnosis{Claim: claim, Code: check.CodeNoReason, Observed: who + " gave no reason."}
 	}
-	before, closing := closingOf(failedProof("s", round("r1"), round("r2"), round("r3")))
-	const want = "s failed r1 (no-reason): Observed It gave no reason. Also r2, r3 failed in the same way."
-	if closing != want || strings.Contains(before, "no reason") {
-		t.Errorf("got %q after %q, want only %q", closing, before, want)
+	before, closing := closingOf(failedProof("s", round("r1", "2 nodes"), round("r2", "3 nodes"), round("r3", "2 nodes"),
+		round("other", "n1"), round("third", "n2")))
+	const want = "s failed r1 (no-reason): Observed 2 nodes gave no reason. Also r2, r3 failed in the same way."
+	if closing != want || strings.Contains(before, "nodes gave") || strings.Count(before, "gave no reason") != 2 {
+		t.Errorf("got %q after %q, want %q after the failures of n1 and n2", closing, before, want)
 	}
 }

@@ -58,8 +58,8 @@ func Wrap(prefix, s string, columns int) string {
 	return fill(prefix, words, columns, "")
 }
 
-// splitLongWord splits word into parts of at most room columns. A path or URL stays whole; it is recognized by a
-// slash, unless a brace or bracket suggests JSON.
+// splitLongWord splits word into parts of at most room columns, after a comma where it can. A path or URL stays whole;
+// it is recognized by a slash, unless a brace or bracket suggests JSON.
 func splitLongWord(word string, room int) (parts []string) {
 	if strings.Contains(word, "/") && !strings.ContainsAny(word, "{[") {
 		return []string{word}
@@ -69,8 +69,12 @@ func splitLongWord(word string, room int) (parts []string) {
 		w := Width(string(r))
 		used += w
 		if used > room {
-			parts = append(parts, word[from:i])
-			from, used = i, w
+			end := i
+			if comma := strings.LastIndexByte(word[from:i], ','); comma >= 0 {
+				end = from + comma + 1
+			}
+			parts = append(parts, word[from:end])
+			from, used = end, Width(word[end:i])+w
 		}
 	}
 	return append(parts, word[from:])

@@ -14,6 +14,7 @@ func TestWrap(t *testing.T) {
 		"one two three four":  "> one two\n  three four\n",
 		"after 12.5 ms, then": "> after\n  12.5 ms,\n  then\n",
 		"abcdefghijklm n":     "> abcdefghij\n  klm n\n",
+		"f(a=1,within=2)":     "> f(a=1,\n  within=2)\n",
 		"注文注文注文":              "> 注文注文注\n  文\n",
 		"in proofs/x.htm":     "> in\nproofs/x.htm\n",
 	} {

@@ -63,7 +63,9 @@ func (s *session) report(ctx context.Context, runErr error, took time.Duration) 
 		_ = render.PrintHeadline(s.out, s.withMissing(proofs), s.nextCommand)
 		printWrapped(s.out, "", fmt.Sprintf("%s in %v; report: %s", countScenarios(len(proofs)), took.Round(time.Second),
 			filepath.Join(s.opts.Out, page)))
-		_ = render.PrintFamilies(s.out, s.withMissing(proofs))
+		if len(s.list) > 1 || !failed { // it would only repeat the diagnosis
+			_ = render.PrintFamilies(s.out, s.withMissing(proofs))
+		}
 		if resume != "" {
 			_, _ = fmt.Fprintln(s.out, "to go on:", text.Printable(resume)) // on one line, to be copied
 		}
