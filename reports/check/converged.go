@@ -111,7 +111,7 @@ func unmetCondition(v history.Convergence) string {
 }
 
 // complaint quotes the last reason that a node gave for not being ready, among the nodes that were not ready at the
-// given time. It is "" without such a reason. nats-server answers in JSON, and membershipd with one reason on each line.
+// given time. It is "" without such a reason. nats-server answers in JSON, and membershipd with one reason per line.
 func complaint(h *history.History, at int64, v history.Convergence) (said string, byNATS bool) {
 	if v.Members > 0 && len(v.Ready) >= v.Members { // any other node has been removed
 		return "", false

@@ -178,7 +178,7 @@ func TestStreamThatVanishesDuringAScaleUp(t *testing.T) {
 	}
 }
 
-// TestASuspectHidesNoOtherLoss takes the files of a scaled-up stream from one node while the only other replica is down,
+// TestASuspectHidesNoOtherLoss takes the files of a scaled-up stream from one node while its other replica is down,
 // so that the node cannot know whether the stream has survived. The node must still watch over a newer stream.
 func TestASuspectHidesNoOtherLoss(t *testing.T) {
 	t.Parallel()

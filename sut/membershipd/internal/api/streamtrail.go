@@ -92,8 +92,7 @@ type streamChange struct {
 }
 
 // sift passes on the reports that need a record. It runs ahead of write, during whose pauses the far more frequent
-// reports of reads would overflow the subscription.
-// Once ctx has ended, it returns as soon as no report is waiting.
+// reports of reads would overflow the subscription. Once ctx has ended, it returns as soon as no report is waiting.
 func (s *StreamTrail) sift(ctx context.Context, reports <-chan *nats.Msg, changes chan<- streamChange) {
 	defer close(changes)
 	for {
