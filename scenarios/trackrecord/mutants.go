@@ -198,7 +198,9 @@ func (m *mutantRun) verdict(ctx context.Context, failed error) error {
 			bugs-len(missed), bugs,
 			len(m.rows)-bugs-len(dirty), len(m.rows)-bugs, time.Since(m.began).Round(time.Second),
 			filepath.Join(m.flags.Out, trackMarkdown))
-		_, _ = io.WriteString(m.out, workaroundScore(m.bugs, m.rows))
+		if ctx.Err() == nil { // the score would count the mutants that never ran as missed
+			_, _ = io.WriteString(m.out, workaroundScore(m.bugs, m.rows))
+		}
 	}
 	switch {
 	case ctx.Err() != nil:
