@@ -114,7 +114,8 @@ func (g *Guard) KeepInventory(ctx context.Context, nc *nats.Conn, knowsAssignmen
 		if len(suspects) > 0 { // they stay in the inventory, so that a restart examines them again
 			names = slices.Sorted(slices.Values(slices.Concat(inventory, suspects)))
 		}
-		if ticks == 0 || failing || !slices.Equal(names, announced) || ticks%reannounceTicks == 0 && len(names) > 0 {
+		due := ticks == 0 || ticks%reannounceTicks == 0 && len(names) > 0
+		if due || failing || !slices.Equal(names, announced) {
 			err := g.narrowSearch(js, suspects)
 			if err == nil {
 				err = g.announce(nc, names)
