@@ -8,7 +8,6 @@ import (
 
 	"github.com/unibus/unibus/sut/membershipd/internal/clock"
 	"github.com/unibus/unibus/sut/membershipd/internal/leadership"
-	"github.com/unibus/unibus/sut/membershipd/internal/seam"
 	"github.com/unibus/unibus/sut/membershipd/internal/tick"
 	"github.com/unibus/unibus/sut/membershipd/repair"
 )
@@ -60,8 +59,8 @@ func (n *node) stop(cause error) (storeFree bool, err error) {
 	if n.controlPlane != nil {
 		n.evaluator.markStopping() // the node becomes unready
 		// Only the meta leader records the deletions of consumers in the audit trail, which is about to stop.
-		if meta := seam.MetaNode(n.server.NATS); cause == nil && meta != nil {
-			n.server.Leadership.StepDown(meta, leadership.Shutdown)
+		if cause == nil {
+			n.server.HandOverMeta(n.cfg.LameDuck)
 		}
 		cause = errors.Join(cause, n.controlPlane.stop())
 	}

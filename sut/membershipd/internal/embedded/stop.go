@@ -61,6 +61,20 @@ func (s *Server) Resign(ctx context.Context) {
 	})
 }
 
+// HandOverMeta gives up the leadership of the meta group, ahead of a [Server.LameDuckShutdown] with the given duration.
+func (s *Server) HandOverMeta(lameDuck time.Duration) {
+	const timeout = 250 * time.Millisecond
+	reason := leadership.Shutdown
+	if lameDuck > 0 {
+		reason = leadership.LameDuck
+	}
+	await.AtMost(timeout, func() {
+		if meta := seam.MetaNode(s.NATS); meta != nil {
+			s.Leadership.StepDown(meta, reason)
+		}
+	})
+}
+
 // LameDuckShutdown moves leaders and clients to the other nodes over the given duration, and then stops the server. It
 // gives up if the shutdown stalls or needs a damaged block. It reports whether the server stopped cleanly.
 func (s *Server) LameDuckShutdown(duration time.Duration) (stopped bool) {

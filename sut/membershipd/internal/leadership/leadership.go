@@ -43,9 +43,9 @@
 // # Limits
 //
 // For LameDuck, Shutdown and AuditStuck (the audit stream's leader refuses all records), nats-server moves the leaders
-// and this package only records the moves. Three other restrictions have a single user and stay in that user's
-// package: package repair freezes a damaged stream's files, package edits delays a leader's proposals, and package
-// probation delays expiry, the leader's gets and the first replay.
+// of streams and consumers, and this package only records the moves. Three other restrictions have a single user and
+// stay in that user's package: package repair freezes a damaged stream's files, package edits delays a leader's
+// proposals, and package probation delays expiry, the leader's gets and the first replay.
 //
 // A server hook may call this package, unless the server holds the lock of the replica or of its Raft node.
 package leadership
