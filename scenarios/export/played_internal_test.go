@@ -45,9 +45,13 @@ var writtenScripts = map[string]struct {
 - {received: s, from: n2, want: {messages: 2, within: 5s}}
 - {received: s, from: n3, want: {messages: 1}}`, []string{passes}},
 
+	// The leader answers a deletion once its files are gone, so n3 must lead. If n3 restarted with its old replica,
+	// nats-server could restore into that replica, and fail. The step-down is refused if n3 already leads.
 	"restore": {threeNodes + `script:
 - publish: {subject: s, count: 3}
 - {backup-stream: S, from: n2}
+- {request: {subject: $JS.API.STREAM.LEADER.STEPDOWN.S, body: {placement: {preferred: n3}}}, optional: true}
+- converge: {}
 - delete-stream: S
 - kill: {target: n3, for: 0s}
 - {restore-stream: S, from: n3}
