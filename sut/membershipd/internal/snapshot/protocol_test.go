@@ -182,7 +182,8 @@ func TestSilentConsumerFailsTheSnapshot(t *testing.T) {
 	c.leader("S")
 	// Create consumers until one is on a server that neither leads the stream nor has the test's connection.
 	var victim *server.Server
-	for victim == nil {
+	consumers := 0
+	for ; victim == nil; consumers++ {
 		consumer, err := c.js.CreateConsumer(t.Context(), "S", jetstream.ConsumerConfig{Durable: rand.Text(), Replicas: 1})
 		c.must(err)
 		for _, srv := range c.servers[1:] {
@@ -190,6 +191,14 @@ func TestSilentConsumerFailsTheSnapshot(t *testing.T) {
 				victim = srv
 			}
 		}
+	}
+	// The victim may have confirmed the consumer before the other servers applied the meta entry. If it also leads the
+	// meta group, they would not learn of the consumer until the next election, and a snapshot would not ask for it.
+	for _, srv := range c.servers {
+		servertest.WaitUntil(t, "each server knows all consumers", func() bool {
+			replica, found := seam.FindStream(srv, account, "S")
+			return found && len(replica.ConsumerArchives(consumers)) == consumers
+		})
 	}
 	victim.Shutdown()
 	servertest.RetryUntil(t, "the API answers", func(ctx context.Context) bool {
