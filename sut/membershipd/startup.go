@@ -295,7 +295,7 @@ func (n *node) startAuditTrail(_ context.Context, tasks *supervisor.Group, r *ru
 			What: n.store.repairs()})
 	})
 	streamTrail := &api.StreamTrail{Trail: r.audit, Node: n.cfg.Name, Holder: n.access.userByKey,
-		Deletions: r.server.CallGuard.Deletions()}
+		Deletions: r.server.CallGuard.Deletions(), DrainTimeout: 2 * time.Second}
 	tasks.GoOrFail("audit of streams", func(ctx context.Context) error { return streamTrail.Run(ctx, r.Bus) })
 	return nil
 }

@@ -29,9 +29,6 @@ const (
 	writePause     = 50 * time.Millisecond
 	changesInWrite = 100
 
-	// drainTimeout is how long a stopping node goes on recording the changes that are waiting.
-	drainTimeout = 2 * time.Second
-
 	trailStreams   = "streams"
 	trailConsumers = "consumers"
 	purgeStream    = "streams.purge"
@@ -56,6 +53,9 @@ type StreamTrail struct {
 	Node      string
 	Holder    func(key string) (user string, ok bool)
 	Deletions <-chan streams.ConsumerDeletion
+
+	// DrainTimeout is how long a stopping node goes on recording the changes that are waiting.
+	DrainTimeout time.Duration
 }
 
 // Run records changes until ctx ends, and then the changes that are still waiting. bus is in the account of the users.
@@ -72,9 +72,9 @@ func (s *StreamTrail) Run(ctx context.Context, bus *nats.Conn) error {
 	context.AfterFunc(ctx, func() {
 		// The other nodes get the reports from now on. Both calls fail only if the server has stopped.
 		_ = sub.Drain()
-		_ = bus.FlushTimeout(drainTimeout) // waits for the reports that are on their way
+		_ = bus.FlushTimeout(s.DrainTimeout) // waits for the reports that are on their way
 		stopSifting()
-		await.Sleep(writing, drainTimeout)
+		await.Sleep(writing, s.DrainTimeout)
 		stopWriting()
 	})
 	changes := make(chan streamChange, streamRecords)

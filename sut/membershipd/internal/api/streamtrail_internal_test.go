@@ -5,12 +5,12 @@ import (
 	"encoding/json"
 	"log/slog"
 	"strconv"
-	"strings"
 	"testing"
 
 	"github.com/nats-io/nats.go"
 
 	"github.com/unibus/unibus/sut/membershipd/control"
+	"github.com/unibus/unibus/sut/membershipd/internal/servertest"
 	"github.com/unibus/unibus/sut/membershipd/internal/streams"
 )
 
@@ -50,18 +50,16 @@ func TestAStoppingNodeRecordsTheWaitingDeletions(t *testing.T) {
 	for i := range count {
 		deletions <- streams.ConsumerDeletion{Account: streams.AccountBus, Stream: "S", Consumer: strconv.Itoa(i)}
 	}
-	var log strings.Builder
-	s := &StreamTrail{Trail: NewTrail(js, slog.New(slog.NewTextHandler(&log, nil)), nil), Deletions: deletions,
-		Holder: func(string) (string, bool) { return "", false }}
+	s := &StreamTrail{Trail: NewTrail(js, slog.New(slog.DiscardHandler), nil), Deletions: deletions,
+		Holder: func(string) (string, bool) { return "", false }, DrainTimeout: servertest.WaitTimeout}
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
 	if err := s.Run(ctx, js.NC); err != nil {
 		t.Fatal(err)
 	}
-	// On a starved machine, drainTimeout can pass. The log then has the rest.
 	last, err := js.Last(t.Context(), streams.AuditStream, streams.AuditSubject(trailConsumers))
-	if logged := strings.Count(log.String(), "consumers.delete"); err != nil || int(last.Seq)+logged < count {
-		t.Errorf("of %d deletions, %d are recorded and %d are logged: %v", count, last.Seq, logged, err)
+	if err != nil || last.Seq != count {
+		t.Errorf("of %d deletions, %d are recorded: %v", count, last.Seq, err)
 	}
 }
 
