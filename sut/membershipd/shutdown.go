@@ -59,7 +59,7 @@ func (n *node) stop(cause error) (storeFree bool, err error) {
 	if n.controlPlane != nil {
 		n.evaluator.markStopping() // the node becomes unready
 		// Only the meta leader records the deletions of consumers in the audit trail, which is about to stop.
-		if cause == nil {
+		if isPlanned(cause) {
 			n.server.HandOverMeta(n.cfg.LameDuck)
 		}
 		cause = errors.Join(cause, n.controlPlane.stop())
@@ -84,9 +84,12 @@ func (p *controlPlane) stop() (err error) {
 	return err
 }
 
-// stopServer stops the embedded server, and reports whether it shut down cleanly. It first moves leaders and clients to
-// other nodes in a lame duck period if the stop was requested, or if the node restarts to repair damage that the
-// background verification (the scrub) has found.
+// isPlanned reports whether a stop with this cause leaves time to hand work over to other nodes: the stop was
+// requested, or the node restarts to repair damage that the background verification (the scrub) has found.
+func isPlanned(cause error) bool { return cause == nil || errors.Is(cause, errScrubRestart) }
+
+// stopServer stops the embedded server, and reports whether it shut down cleanly. In a planned stop, it first moves
+// leaders and clients to other nodes in a lame duck period.
 func (n *node) stopServer(cause error) (clean bool) {
 	if errors.Is(cause, ErrDiskFull) {
 		return n.stopForLowDisk()
@@ -96,8 +99,7 @@ func (n *node) stopServer(cause error) (clean bool) {
 		// early.
 		n.server.Leadership.StopRaft(leadership.WrongClock)
 	}
-	planned := cause == nil || errors.Is(cause, errScrubRestart)
-	if n.controlPlane != nil && planned { // without the control plane, the start was not completed
+	if n.controlPlane != nil && isPlanned(cause) { // without the control plane, the start was not completed
 		clean = n.server.LameDuckShutdown(n.cfg.LameDuck)
 	} else {
 		n.server.StopWithTimeout()
