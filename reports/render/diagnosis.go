@@ -69,8 +69,8 @@ type distinctFailure struct {
 	alike []string // claim IDs
 }
 
-// countPattern matches a number that stands alone, unlike the digit in "n1".
-var countPattern = regexp.MustCompile(`\b\d+\b`)
+// countPattern matches a number that is a word of its own, unlike the digits in the names "n1" and "load-2".
+var countPattern = regexp.MustCompile(`(^|\s)\d+(,\d{3})*\b`)
 
 // distinctFailures returns the proof's failures in their order. It merges the failures that have the same code, and
 // whose observations differ at most in their counts.

@@ -53,10 +53,10 @@ func TestOneFailureOfSeveralRoundsIsDescribedOnce(t *testing.T) {
 	round := func(claim, who string) reports.Diagnosis {
 		return reports.Diagnosis{Claim: claim, Code: check.CodeNoReason, Observed: who + " gave no reason."}
 	}
-	before, closing := closingOf(failedProof("s", round("r1", "2 nodes"), round("r2", "3 nodes"), round("r3", "2 nodes"),
-		round("other", "n1"), round("third", "n2")))
+	before, closing := closingOf(failedProof("s", round("r1", "2 nodes"), round("r2", "1,003 nodes"),
+		round("r3", "2 nodes"), round("a", "n1"), round("b", "n2"), round("c", "load-1"), round("d", "load-2")))
 	const want = "s failed r1 (no-reason): Observed 2 nodes gave no reason. Also r2, r3 failed in the same way."
-	if closing != want || strings.Contains(before, "nodes gave") || strings.Count(before, "gave no reason") != 2 {
-		t.Errorf("got %q after %q, want %q after the failures of n1 and n2", closing, before, want)
+	if closing != want || strings.Contains(before, "nodes gave") || strings.Count(before, "gave no reason") != 4 {
+		t.Errorf("got %q after %q, want %q after the failures of n1, n2, load-1 and load-2", closing, before, want)
 	}
 }
