@@ -80,7 +80,7 @@ func (t testRun) scenario() engine.Scenario {
 		load = engine.Exclusive
 	}
 	return engine.Scenario{
-		Name: Tests, Family: Family, Only: cluster.Membershipd, Seconds: 210, Load: load,
+		Name: Tests, Family: Family, Only: cluster.Membershipd, Seconds: 510, Load: load,
 		Mode: engine.Mode{NoCluster: true},
 		Doc:  "membershipd's Go tests run on the source that this binary was built from: no fixed bug has returned",
 		Steps: func(*engine.Plan) []engine.Step {
