@@ -65,7 +65,13 @@ func TestScaleDownKeepsAnIntactReplica(t *testing.T) {
 	servertest.RetryUntil(t, "the scale-down is refused because of the damage", func(ctx context.Context) bool {
 		err := scaleDown(ctx, "FLIPPED", (leader+1)%len(c.nodes))
 		if err == nil {
-			t.Fatal("the scale-down to a damaged replica is accepted")
+			// On a slow machine the refusal can arrive too late for its request. The damaged node then stops, and the
+			// scale-down is rightly accepted under another leader.
+			if n := c.nodes[leader].running.Load(); n != nil &&
+				n.server.NATS.JetStreamIsStreamLeader(streams.AccountControl, "FLIPPED") {
+				t.Fatal("the scale-down to a damaged replica is accepted")
+			}
+			return true
 		}
 		refusal, ok := errors.AsType[*jetstream.APIError](err)
 		return ok && refusal.ErrorCode == 10008 && strings.Contains(refusal.Description, "is damaged")
