@@ -68,7 +68,10 @@ func (r *Run) readBackAfterTimeout(ctx context.Context) {
 			r.Note("the node does not start for the read-back", err.Error(), id)
 		}
 	}
-	limited, cancel := r.stalls.WithTimeout(ctx, healthyTimeout)
+	r.mu.Lock()
+	lastStart := r.lastStart
+	r.mu.Unlock()
+	limited, cancel := r.stalls.WithTimeout(ctx, r.convergenceLimit(lastStart, healthyTimeout))
 	defer cancel()
 	observe.WaitConverged(limited, r.Cluster, observe.Want{}) // best effort: read back whatever is available
 	r.drainAfterTimeout(ctx, r.paused)

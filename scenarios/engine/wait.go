@@ -184,10 +184,7 @@ func (r *Run) Converge(ctx context.Context, when string) error {
 	if began.Before(r.converged) { // nothing has happened since
 		began = time.Now()
 	}
-	limit := r.Scenario.recoveryTimeout()
-	if began.Before(r.gaveUp) { // the same start has been waited for already
-		limit = min(limit, secondWait)
-	}
+	limit := r.convergenceLimit(began, r.Scenario.recoveryTimeout())
 	p, err := r.waitConverged(ctx, when, r.wholeCluster(), began, limit)
 	switch {
 	case err != nil:
@@ -197,12 +194,21 @@ func (r *Run) Converge(ctx context.Context, when string) error {
 		return r.detectFailover(ctx)
 	case p.OK:
 		r.converged = time.Now()
-	case r.Scenario.Observe.ConvergeTimeout == 0 || r.converged.IsZero():
-		return fmt.Errorf("%w: not converged after %v: %s", errTimedOut, limit, p.Why)
 	default:
 		r.gaveUp = time.Now()
+		if r.Scenario.Observe.ConvergeTimeout == 0 || r.converged.IsZero() {
+			return fmt.Errorf("%w: not converged after %v: %s", errTimedOut, limit, p.Why)
+		}
 	}
 	return nil
+}
+
+// convergenceLimit shortens limit if the cluster has already failed to converge since the given time.
+func (r *Run) convergenceLimit(since time.Time, limit time.Duration) time.Duration {
+	if since.Before(r.gaveUp) {
+		return min(limit, secondWait)
+	}
+	return limit
 }
 
 func (r *Run) wholeCluster() observe.Want {
