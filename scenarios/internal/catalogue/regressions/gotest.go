@@ -14,6 +14,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/unibus/unibus/reports/text"
 	"github.com/unibus/unibus/sut/base/proc"
 	"github.com/unibus/unibus/sut/cluster/powerfs/host"
 )
@@ -47,8 +48,18 @@ type packageResult struct {
 	outcome         outcome
 	tests           map[string]outcome
 	output          []byte
-	times           map[string]span // by test name; "" is the whole package
-	reportedFailure bool            // the test binary printed its final FAIL line, so it did not crash or time out
+	firstErrors     map[string]string // by test name; Go marks a test's errors since 1.27
+	times           map[string]span   // by test name; "" is the whole package
+	reportedFailure bool              // the test binary printed its final FAIL line, so it did not crash or time out
+}
+
+// describe returns a test's name, and the beginning of its first error if it has one.
+func (p packageResult) describe(test string) string {
+	const maxError = 200
+	if message := p.firstErrors[test]; message != "" {
+		return test + " (" + text.Ellipsis(message, maxError) + ")"
+	}
+	return test
 }
 
 // goCommand runs the go command in a source tree.
@@ -123,16 +134,16 @@ func readResults(events io.Reader, onPackage func(packageResult) error) error {
 	packages := map[string]*packageResult{"": {}} // compiler output has no package name
 	for decoder := json.NewDecoder(events); decoder.More(); {
 		var event struct {
-			Action                             outcome
-			Time                               time.Time
-			Package, Test, Output, FailedBuild string
+			Action                                         outcome
+			Time                                           time.Time
+			Package, Test, Output, OutputType, FailedBuild string
 		}
 		if err := decoder.Decode(&event); err != nil {
 			return fmt.Errorf("read the results of go test: %w", err)
 		}
 		if packages[event.Package] == nil {
 			packages[event.Package] = &packageResult{dir: strings.TrimPrefix(event.Package, module),
-				tests: map[string]outcome{}, times: map[string]span{}}
+				tests: map[string]outcome{}, times: map[string]span{}, firstErrors: map[string]string{}}
 		}
 		p := packages[event.Package]
 		p.output = append(p.output, event.Output...)
@@ -143,6 +154,11 @@ func readResults(events io.Reader, onPackage func(packageResult) error) error {
 			p.times[event.Test] = span{from: event.Time}
 		case event.Test == "" && event.Output == "FAIL\n": // the test binary's final line, which arrives as plain output
 			p.reportedFailure = true
+		case event.OutputType == "error":
+			// A subtest's error also explains the failure of its parents.
+			for name := event.Test; name != "." && p.firstErrors[name] == ""; name = path.Dir(name) {
+				p.firstErrors[name] = strings.TrimSpace(event.Output)
+			}
 		case event.Test != "" && (ended || event.Action == skip):
 			p.tests[event.Test] = event.Action
 			p.times[event.Test] = span{from: p.times[event.Test].from, to: event.Time}

@@ -186,7 +186,7 @@ func (t testRun) record(r *engine.Run, p packageResult) error {
 	origin := time.Now().Add(-time.Duration(r.Rec.Now())) // when the history's clock started
 	for _, e := range t.entries {
 		if o := p.tests[e.name]; e.dir == p.dir && (o == pass || o == fail) {
-			r.Measure(e.measurement(), e.name+logHint, map[string]any{check.FigureFailed: o == fail,
+			r.Measure(e.measurement(), p.describe(e.name)+logHint, map[string]any{check.FigureFailed: o == fail,
 				check.FigureWaits: p.failedWaits(e.name, t.limit(), origin)})
 		}
 	}
@@ -196,7 +196,13 @@ func (t testRun) record(r *engine.Run, p packageResult) error {
 			testsByOutcome[p.tests[name]] = append(testsByOutcome[p.tests[name]], name)
 		}
 	}
-	r.Measure(packagePrefix+p.dir, strings.TrimPrefix(strings.Join(testsByOutcome[fail], ", ")+logHint, "; "),
+	failed := slices.Clone(testsByOutcome[fail])
+	for i, name := range failed {
+		if !slices.ContainsFunc(t.entries, func(e testEntry) bool { return e.test == test{p.dir, name} }) {
+			failed[i] = p.describe(name) // an entry's measurement already has the error
+		}
+	}
+	r.Measure(packagePrefix+p.dir, strings.TrimPrefix(strings.Join(failed, ", ")+logHint, "; "),
 		map[string]any{check.FigureFailed: p.outcome == fail, passed: len(testsByOutcome[pass]),
 			skipped: len(testsByOutcome[skip]), check.FigureWaits: p.failedWaits("", t.limit(), origin)})
 	return nil
