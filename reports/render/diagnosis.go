@@ -74,8 +74,16 @@ var countPattern = regexp.MustCompile(`(^|\s)\d+(,\d{3})*\b`)
 
 // distinctFailures returns the proof's failures in their order. It merges the failures that have the same code, and
 // whose observations differ at most in their counts.
+//
+// It leaves out the negative controls if any other claim has failed. A control expects something wrong on purpose, so
+// its evidence would send the reader after a bug that does not exist.
 func distinctFailures(p reports.Proof) (all []distinctFailure) {
-	for _, d := range p.Failures() {
+	failed := p.Failed()
+	isControl := func(r reports.ClaimResult) bool { return r.Claim.NegativeControl() }
+	if promises := slices.DeleteFunc(slices.Clone(failed), isControl); len(promises) > 0 {
+		failed = promises
+	}
+	for _, d := range mapSlice(failed, p.Diagnose) {
 		i := slices.IndexFunc(all, func(f distinctFailure) bool {
 			sameWords := countPattern.ReplaceAllString(f.Observed, "") == countPattern.ReplaceAllString(d.Observed, "")
 			return f.Code == d.Code && sameWords && f.Fix == d.Fix && slices.Equal(f.Output, d.Output)
@@ -91,8 +99,16 @@ func distinctFailures(p reports.Proof) (all []distinctFailure) {
 
 func (f distinctFailure) fields() []field {
 	fields := diagnosisFields(f.Diagnosis, reports.ShownEvidence)
-	if len(f.alike) > 0 {
-		fields = append(fields, field{"Also", text.SomeOf(f.alike) + " failed in the same way."})
+	if also := f.also(); also != "" {
+		fields = append(fields, field{"Also", also})
 	}
 	return fields
+}
+
+// also returns a sentence about the claims that failed in the same way, or "".
+func (f distinctFailure) also() string {
+	if len(f.alike) == 0 {
+		return ""
+	}
+	return text.SomeOf(f.alike) + " failed in the same way."
 }

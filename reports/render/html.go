@@ -118,11 +118,18 @@ type diagnosisView struct {
 	reports.Diagnosis
 	Word, Class string
 	At          int64
+	Also        string             // names the claims that failed in the same way
 	Log         []*history.Traffic // of the application, around that time
 }
 
-func viewFailure(d reports.Diagnosis) diagnosisView {
-	return diagnosisView{Diagnosis: d, Word: reports.StatusFail.Word(), Class: toneBad, At: d.FirstWitnessAt()}
+func viewFailure(f distinctFailure) diagnosisView {
+	d := f.Diagnosis
+	// A witness with a time stays even if the heading repeats it, because its time links to the logs.
+	d.Evidence = slices.DeleteFunc(slices.Clone(d.Evidence), func(w check.Witness) bool {
+		return w.At == 0 && strings.Contains(d.Observed, w.Text)
+	})
+	return diagnosisView{Diagnosis: d, Word: reports.StatusFail.Word(), Class: toneBad, At: d.FirstWitnessAt(),
+		Also: f.also()}
 }
 
 func viewWarning(d reports.Diagnosis) diagnosisView {
@@ -224,7 +231,8 @@ func ReportHTML(p reports.Proof, h *history.History, logs Logs) ([]byte, error) 
 }
 
 func (r *reportPage) diagnoses(h *history.History) {
-	r.Failures, r.Warnings = mapSlice(r.Proof.Failures(), viewFailure), mapSlice(r.Proof.Warnings(), viewWarning)
+	r.Failures = mapSlice(distinctFailures(r.Proof), viewFailure)
+	r.Warnings = mapSlice(r.Proof.Warnings(), viewWarning)
 	for i, d := range r.Failures[:min(len(r.Failures), maxProblems)] {
 		if d.AboutApp() && len(d.Output) == 0 {
 			r.Failures[i].Log = logAround(h, d.At)

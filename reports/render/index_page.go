@@ -78,7 +78,7 @@ func newIndexPage(x reports.Index) indexPage {
 	if bad := reports.NotPassed(proofs); len(bad) > 0 {
 		p := bad[0]
 		ip.Lead = fmt.Sprintf("%s %s: %s", p.Status.Word(), p.Evidence.Name(), lead(p))
-		ip.Failures = mapSlice(p.Failures(), viewFailure)
+		ip.Failures = mapSlice(distinctFailures(p), viewFailure)
 	}
 	var rows []indexRow // the most severe problem first
 	for _, e := range slices.SortedStableFunc(slices.Values(x.Bundles),

@@ -71,14 +71,17 @@ func (s screen) headline(proofs []reports.Proof, nextCommand func(reports.Proof)
 	for _, proof := range bad[:min(len(bad), maxProblems)] {
 		word := proof.Status.Word()
 		// lead is the reason for the status, and statusClass is its tone.
-		blocks = append(blocks,
-			s.colourWord(s.wrap("", word+" "+proof.Evidence.Name()+": "+lead(proof)), word, statusClass(proof.Status)))
+		heading := word + " " + proof.Evidence.Name() + ": " + lead(proof)
 		failures := distinctFailures(proof)
 		shown := max(1, maxProblems/len(bad))
 		if hasFailure && proof.Evidence.Name() == gravest.Evidence.Name() && len(failures) > 0 {
 			_, failures = splitConsequences(failures) // the closing block has the first failure and its consequences
 			shown--
+			if len(bad) > 1 { // or the next scenario's diagnosis would seem to belong to this heading
+				heading += ` See "In short" below.`
+			}
 		}
+		blocks = append(blocks, s.colourWord(s.wrap("", heading), word, statusClass(proof.Status)))
 		for _, f := range failures[:min(len(failures), shown)] {
 			block := text.Wrap("", text.OneLine(diagnosisTitle(f.Diagnosis)), s.columns) + formatFields(f.fields(), s.columns)
 			blocks = append(blocks, s.colourWord(block, f.Claim, toneBad))

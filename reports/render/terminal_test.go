@@ -60,3 +60,16 @@ func TestOneFailureOfSeveralRoundsIsDescribedOnce(t *testing.T) {
 		t.Errorf("got %q after %q, want %q after the failures of n1, n2, load-1 and load-2", closing, before, want)
 	}
 }
+
+func TestANegativeControlIsDiagnosedOnlyIfNothingElseFailed(t *testing.T) {
+	control := reports.Diagnosis{Claim: "wrong-model", Code: check.CodeNoReason, Observed: "It differs from the model."}
+	promise := reports.Diagnosis{Claim: "promise", Code: check.CodeUnavailable, Observed: "It is down."}
+	for _, diagnoses := range [][]reports.Diagnosis{{control}, {control, promise}} {
+		p := failedProof("s", diagnoses...)
+		p.Claims[0].Claim.Expect = check.Fail
+		before, closing := closingOf(p)
+		if got, want := strings.Contains(before+closing, control.Observed), len(diagnoses) == 1; got != want {
+			t.Errorf("of %d failures, the control is diagnosed: %t\n%s%s", len(diagnoses), got, before, closing)
+		}
+	}
+}
