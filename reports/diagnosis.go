@@ -226,9 +226,12 @@ func faultsNear(faults []history.FaultRun, at int64, ahead time.Duration) string
 		}
 		mostRecent := i+1 == len(faults) || faults[i+1].Decided > at
 		stillActive := !f.Action && (f.Healing == 0 || f.Healing > at)
-		if mostRecent {
+		switch {
+		case mostRecent && stillActive && len(near) > 0: // next to an active fault, "earlier" alone would read as "over"
+			name(f, text.Duration(at-f.Decided)+" earlier and still active")
+		case mostRecent:
 			name(f, text.Duration(at-f.Decided)+" earlier")
-		} else if stillActive {
+		case stillActive:
 			name(f, "still active")
 		}
 	}

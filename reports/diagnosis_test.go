@@ -21,7 +21,7 @@ func TestFaultOfAFailure(t *testing.T) {
 	}{
 		{check.CodeWrongValue, 0, "none that the history links to this failure"},
 		{check.CodeWrongValue, 9, "none before the failure"},
-		{check.CodeWrongValue, 21, "a at +10.000s, still active; b at +20.000s, 1 s earlier"},
+		{check.CodeWrongValue, 21, "a at +10.000s, still active; b at +20.000s, 1 s earlier and still active"},
 		{check.CodeWrongValue, 50, "c at +50.000s, at that moment"},
 		{check.CodeWrongValue, 40, "b at +20.000s, 20 s earlier"},
 		{check.CodeAckedMissing, 2, "a at +10.000s, 8 s later"},
