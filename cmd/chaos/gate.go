@@ -212,9 +212,10 @@ func printDecision(w io.Writer, d gate.Decision, policy gate.Policy) error {
 			}
 		}
 	}
-	list(gate.BadProof, gate.Failed, gate.Inconclusive)
-	b.WriteString(changedCosts(d.Costs))
+	// The gravest findings come last, where dozens of passes cannot push them off the screen.
 	list(gate.Passed)
+	b.WriteString(changedCosts(d.Costs))
+	list(gate.Inconclusive, gate.Failed, gate.BadProof)
 	b.WriteString("\n" + noteLines(d.Notes))
 	for _, command := range d.Resume {
 		b.WriteString("to go on: " + text.OneLine(command) + "\n")
