@@ -128,6 +128,15 @@ func TestARunThatTheGateWouldNotAcceptIsAnError(t *testing.T) {
 	f.run(exitUsage, "the policy allows simulation", "--for-gate="+f.policy, "--backend", "process")
 }
 
+func TestTheGateEndsAtTheFirstFailure(t *testing.T) {
+	f := newGateFolder(t, "lone-node-leader, graceful-stop, leader-hunt") // the core scenario runs first, and fails
+	f.run(exitFail, "lone-node-leader", "--for-gate="+f.policy, "--procs", "1")
+	if _, err := os.Stat(filepath.Join(f.out, "leader-hunt", "proof.json")); err == nil {
+		t.Error("the last scenario has run although the first had failed")
+	}
+	f.gate(exitFail, "lone-node-leader")
+}
+
 func TestTheGateNeverRerunsAFailure(t *testing.T) {
 	f := newGateFolder(t, "lone-node-leader")
 	f.complete(exitFail, "lone-node-leader")

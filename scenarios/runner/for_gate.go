@@ -30,7 +30,7 @@ import (
 
 // RunForGate runs the scenarios that the gate's policy requires and that Options.Out lacks for the build. It extends
 // the run that already has the most of them, or else begins a new run. It runs nothing if the build has a failure that
-// would stop the gate.
+// would stop the gate, and ends at the first such failure.
 //
 // The error is nil or a [reports.StatusError] only if the gate can go on to decide. After any other error the gate
 // might pass an older run, which has not tested what the options ask for.
@@ -49,7 +49,9 @@ func RunForGate(ctx context.Context, o *Options, g gate.Gate, out io.Writer) err
 	if next == nil || err != nil {
 		return err
 	}
-	next.lock = lock
+	next.lock, next.forGate = lock, true
+	// Only a policy that accepts a higher cost can approve a run in which a scenario has failed.
+	next.FailFast = next.FailFast || len(g.Policy.AcceptCosts) == 0
 	if _, err = Run(ctx, next, out); ctx.Err() != nil {
 		return errors.New("interrupted; the same command continues the run")
 	}
@@ -104,7 +106,7 @@ func (c *completion) nextRun(ctx context.Context) (*Options, error) {
 		return nil, err
 	}
 	if why := c.whyNotAccepted(reports.RunInfo{Backend: freshBackend, Started: c.gate.Now}, build); why != "" {
-		return nil, fmt.Errorf("no scenario runs, because the gate would not accept the run. %s", why)
+		return nil, fmt.Errorf("no scenario runs, because the gate would reject the run with these words: %q", why)
 	}
 	chooser := c.gate
 	chooser.Policy.Build = build.Digest
@@ -152,8 +154,8 @@ func (c *completion) refuseAfterFailure(build cluster.Build, runs []outdir.Run) 
 	if len(failed) == 0 || slices.ContainsFunc(runs, clears) {
 		return nil
 	}
-	err := fmt.Errorf("no scenario runs, because this binary has not passed %s; to clear that, %s",
-		strings.Join(failed, ", "), howToBeginAgain)
+	err := fmt.Errorf("no scenario runs, because this binary has not passed %s; to clear that, %s. "+
+		"The new run must include what failed", strings.Join(failed, ", "), howToBeginAgain)
 	if gateAgrees := len(c.gate.Uncleared(c.choice, reports.Build{Digest: build.Digest}, c.choice.Run)) > 0; gateAgrees {
 		return reports.StatusFail.Errorf("%w", err) // the gate goes on to give the details
 	}

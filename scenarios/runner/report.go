@@ -34,7 +34,7 @@ func (s *session) report(ctx context.Context, runErr error, took time.Duration) 
 	info := s.info()
 	idxErr := outdir.WriteIndex(s.cfg.OutDir, info)
 	result, resume := verdict(ctx, s, proofs, missing, errors.Join(runErr, idxErr)), ""
-	if result != nil {
+	if result != nil && !s.opts.forGate { // resuming the run would leave out the gate
 		resume = s.resumeHint()
 	}
 	if s.opts.JSON {

@@ -57,7 +57,7 @@ func (s *session) display() *display {
 	d.estimate = newEstimate(pending, s.opts.Procs, runtime.GOMAXPROCS(0), s.backend().Simulated)
 	d.failed = func(scenario string) string {
 		if s.opts.FailFast && s.interrupt != nil {
-			s.interrupt(fmt.Errorf("%s failed and --fail-fast is set", scenario))
+			s.interrupt(fmt.Errorf("the run ends at its first failure, which is %s", scenario))
 		}
 		return s.reportOf(scenario)
 	}
