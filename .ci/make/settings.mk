@@ -29,7 +29,7 @@ RUNS ?= 1000
 FUZZTIME ?= 10s
 SUTS ?= membershipd,nats-server@v2.15.3
 
-CHAOS = bin/chaos
+CHAOS = $(call guards,OUT SUT BACKEND)bin/chaos
 # What is switched on by any word but these.
 on = $(filter-out 0 no false,$(1))
 # Without these variables a target checks less, or a flag takes the next word. One that is given must have a value.
@@ -83,4 +83,4 @@ RUN_FLAGS = $(SUT_FLAG) --out $(OUT) $(PROCS_FLAG) --backend $(BACKEND) \
 	$(if $(FOR),--for $(FOR)) $(if $(call on,$(ALLOW_QUORUM_LOSS)),--allow-quorum-loss) \
 	$(if $(ONLY_FAULTS),--only-faults $(ONLY_FAULTS)) $(if $(SHARD),--shard $(SHARD)) $(if $(RUN_ID),--run-id $(RUN_ID)) \
 	$(if $(REGRESSIONS),--regressions "$(REGRESSIONS)") $(if $(PREVIOUS),--previous "$(PREVIOUS)") \
-	$(call guards,REGRESSIONS PREVIOUS OUT SUT BACKEND)
+	$(call guards,REGRESSIONS PREVIOUS)
