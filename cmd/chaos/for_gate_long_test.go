@@ -130,7 +130,7 @@ func TestARunThatTheGateWouldNotAcceptIsAnError(t *testing.T) {
 
 func TestTheGateEndsAtTheFirstFailure(t *testing.T) {
 	f := newGateFolder(t, "lone-node-leader, graceful-stop, leader-hunt") // the core scenario runs first, and fails
-	f.run(exitFail, "lone-node-leader", "--for-gate="+f.policy, "--procs", "1")
+	f.run(exitFail, "The run ended at its first failure", "--for-gate="+f.policy, "--procs", "1")
 	if _, err := os.Stat(filepath.Join(f.out, "leader-hunt", "proof.json")); err == nil {
 		t.Error("the last scenario has run although the first had failed")
 	}

@@ -52,10 +52,14 @@ func RunForGate(ctx context.Context, o *Options, g gate.Gate, out io.Writer) err
 	next.lock, next.forGate = lock, true
 	// Only a policy that accepts a higher cost can approve a run in which a scenario has failed.
 	next.FailFast = next.FailFast || len(g.Policy.AcceptCosts) == 0
-	if _, err = Run(ctx, next, out); ctx.Err() != nil {
-		return errors.New("interrupted; the same command continues the run")
+	proofs, err := Run(ctx, next, out)
+	switch {
+	case ctx.Err() == nil:
+		return err
+	case reports.WorstStatus(proofs) == reports.StatusFail:
+		return errors.New("interrupted, after a scenario had failed")
 	}
-	return err
+	return errors.New("interrupted; the same command continues the run")
 }
 
 // Successor implements [gate.Gate.Successor]. The newest run of the core scenarios, as 'make chaos' leaves it, is meant

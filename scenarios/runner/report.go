@@ -60,7 +60,7 @@ func (s *session) report(ctx context.Context, runErr error, took time.Duration) 
 				p.Evidence.Scenario, filepath.Join(s.opts.Out, p.Evidence.Scenario+outdir.StalledSuffix), text.OneLine(p.Why)))
 			_, _ = fmt.Fprintln(s.out)
 		}
-		_ = render.PrintHeadline(s.out, s.withMissing(proofs), s.nextCommand)
+		s.printHeadline(proofs)
 		printWrapped(s.out, "", fmt.Sprintf("%s in %v; report: %s", countScenarios(len(proofs)), took.Round(time.Second),
 			filepath.Join(s.opts.Out, page)))
 		if len(s.list) > 1 || !failed { // it would only repeat the diagnosis
@@ -71,6 +71,23 @@ func (s *session) report(ctx context.Context, runErr error, took time.Duration) 
 		}
 	}
 	return proofs, result
+}
+
+// printHeadline describes the scenarios that did not pass. The scenarios that a first failure has cut off share one
+// line, because there is nothing to investigate about them.
+func (s *session) printHeadline(proofs []reports.Proof) {
+	if !s.endedAtFailure {
+		_ = render.PrintHeadline(s.out, s.withMissing(proofs), s.nextCommand)
+		return
+	}
+	finished := slices.DeleteFunc(slices.Clone(proofs), func(p reports.Proof) bool {
+		return p.Evidence.Interrupted && p.Status != reports.StatusFail
+	})
+	if cutOff := len(s.list) - len(finished); cutOff > 0 {
+		printWrapped(s.out, "", "The run ended at its first failure, so "+countScenarios(cutOff)+" did not finish.")
+		_, _ = fmt.Fprintln(s.out)
+	}
+	_ = render.PrintHeadline(s.out, finished, s.nextCommand)
 }
 
 func (s *session) reportOf(scenario string) string {

@@ -46,6 +46,8 @@ type session struct {
 	regressionFiles []string
 	// interrupt ends the scenarios; nil where there is only one.
 	interrupt context.CancelCauseFunc
+	// endedAtFailure means that Options.FailFast has interrupted the run.
+	endedAtFailure bool
 	// quickStart means that founding scenarios come first, and wait for no build that they do not need.
 	quickStart bool
 	// sweepErr is why containers of this run may be left.

@@ -2,7 +2,7 @@ package runner
 
 import (
 	"cmp"
-	"fmt"
+	"errors"
 	"runtime"
 	"slices"
 
@@ -49,6 +49,8 @@ func sortByStart(list []engine.Scenario) {
 	slices.SortStableFunc(list, func(a, b engine.Scenario) int { return cmp.Or(rank(a)-rank(b), b.Seconds-a.Seconds) })
 }
 
+var errFirstFailure = errors.New("the run ends at its first failure")
+
 // display returns the run's progress display. The display prints a summary of the core scenarios as soon as they have
 // finished, and interrupts the run at the first failure if --fail-fast is set.
 func (s *session) display() *display {
@@ -57,7 +59,7 @@ func (s *session) display() *display {
 	d.estimate = newEstimate(pending, s.opts.Procs, runtime.GOMAXPROCS(0), s.backend().Simulated)
 	d.failed = func(scenario string) string {
 		if s.opts.FailFast && s.interrupt != nil {
-			s.interrupt(fmt.Errorf("the run ends at its first failure, which is %s", scenario))
+			s.interrupt(errFirstFailure)
 		}
 		return s.reportOf(scenario)
 	}

@@ -168,6 +168,7 @@ func (s *session) runAllScenarios(ctx context.Context) (err error) {
 	if len(user.list) > 0 && ctx.Err() == nil {
 		err = errors.Join(err, user.execute(ctx))
 	}
+	s.endedAtFailure = errors.Is(context.Cause(ctx), errFirstFailure)
 	return err
 }
 
