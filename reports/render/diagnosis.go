@@ -69,21 +69,23 @@ type distinctFailure struct {
 	alike []string // claim IDs
 }
 
+// claimsToDiagnose returns the failed claims, without the negative controls if any other claim has failed. A control
+// expects something wrong on purpose, so its evidence would send the reader after a bug that does not exist.
+func claimsToDiagnose(p reports.Proof) []reports.ClaimResult {
+	isControl := func(r reports.ClaimResult) bool { return r.Claim.NegativeControl() }
+	if promises := slices.DeleteFunc(p.Failed(), isControl); len(promises) > 0 {
+		return promises
+	}
+	return p.Failed()
+}
+
 // countPattern matches a number that is a word of its own, unlike the digits in the names "n1" and "load-2".
 var countPattern = regexp.MustCompile(`(^|\s)\d+(,\d{3})*\b`)
 
 // distinctFailures returns the proof's failures in their order. It merges the failures that have the same code, and
 // whose observations differ at most in their counts.
-//
-// It leaves out the negative controls if any other claim has failed. A control expects something wrong on purpose, so
-// its evidence would send the reader after a bug that does not exist.
 func distinctFailures(p reports.Proof) (all []distinctFailure) {
-	failed := p.Failed()
-	isControl := func(r reports.ClaimResult) bool { return r.Claim.NegativeControl() }
-	if promises := slices.DeleteFunc(slices.Clone(failed), isControl); len(promises) > 0 {
-		failed = promises
-	}
-	for _, d := range mapSlice(failed, p.Diagnose) {
+	for _, d := range mapSlice(claimsToDiagnose(p), p.Diagnose) {
 		i := slices.IndexFunc(all, func(f distinctFailure) bool {
 			sameWords := countPattern.ReplaceAllString(f.Observed, "") == countPattern.ReplaceAllString(d.Observed, "")
 			return f.Code == d.Code && sameWords && f.Fix == d.Fix && slices.Equal(f.Output, d.Output)

@@ -14,7 +14,7 @@ import (
 
 // lead is the reason of the status, for reports in which the diagnoses follow.
 func lead(p reports.Proof) string {
-	failed := p.Failed()
+	failed := claimsToDiagnose(p)
 	if p.Status != reports.StatusFail || len(failed) == 0 {
 		return p.Reason()
 	}

@@ -68,7 +68,7 @@ func TestANegativeControlIsDiagnosedOnlyIfNothingElseFailed(t *testing.T) {
 		p := failedProof("s", diagnoses...)
 		p.Claims[0].Claim.Expect = check.Fail
 		before, closing := closingOf(p)
-		if got, want := strings.Contains(before+closing, control.Observed), len(diagnoses) == 1; got != want {
+		if got, want := strings.Contains(before+closing, control.Claim), len(diagnoses) == 1; got != want {
 			t.Errorf("of %d failures, the control is diagnosed: %t\n%s%s", len(diagnoses), got, before, closing)
 		}
 	}
