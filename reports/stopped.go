@@ -54,8 +54,11 @@ func FoldedText(ids []string) string {
 const refusedPrefix = "refused: "
 
 // Blame is the sentence for an error of the run. A refused action is the plan's mistake, not the
-// harness's.
+// harness's, and an interrupt is nobody's.
 func (p Proof) Blame(err string) string {
+	if step, _, ok := strings.Cut(err, ": interrupted"); ok && p.Evidence.Interrupted {
+		return fmt.Sprintf("The run was interrupted at the step %q.", step)
+	}
 	return cmp.Or(p.refusal(err), "The harness failed: "+text.Sentence(err))
 }
 

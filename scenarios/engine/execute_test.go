@@ -165,7 +165,10 @@ func TestInterrupted(t *testing.T) {
 				return do(ctx, r, func() { cancel(errors.New("power button")) })
 			})
 			got := enginetest.Execute(ctx, t, enginetest.Scenario(engine.StartAll(), step), &enginetest.Backend{T: t})
-			got.WantInconclusive(t, "step: interrupted: power button")
+			got.WantInconclusive(t, "interrupted")
+			if errs := got.Evidence.Errors; len(errs) == 0 || errs[0] != "step: interrupted: power button" {
+				t.Errorf("the errors %q do not begin with the interrupt and its cause", errs)
+			}
 			if logs, err := filepath.Glob(filepath.Join(got.Dir, "logs", "*", "daemon.log")); err != nil || len(logs) != 3 {
 				t.Errorf("logs: %v (%v), want 3", logs, err)
 			}

@@ -59,6 +59,8 @@ func TestStatus(t *testing.T) {
 			"no-expect could not be checked"},
 		"harness errors": {func(e *reports.Evidence) { e.Errors = []string{"docker went away"} },
 			[]reports.Claim{good}, reports.StatusInconclusive, "The harness failed: docker went away."},
+		"an interrupt": {func(e *reports.Evidence) { e.Errors, e.Interrupted = []string{"hold: interrupted: x"}, true },
+			[]reports.Claim{good}, reports.StatusInconclusive, `The run was interrupted at the step "hold".`},
 		"errors and fail": {func(e *reports.Evidence) { e.Errors = []string{"x"} }, []reports.Claim{failing},
 			reports.StatusInconclusive, "These claims failed as well: gone."},
 		"not run": {func(e *reports.Evidence) { e.NotRun = "no Docker engine answers" }, []reports.Claim{good},
