@@ -118,9 +118,15 @@ func eventually(ctx context.Context, t *testing.T, what string, try func(context
 	t.Helper()
 	ctx, cancel := context.WithTimeout(ctx, 2*time.Minute)
 	defer cancel()
+	// nats-server never answers a request that arrives during an election, so one attempt must not use up all the time.
+	tryBriefly := func() error {
+		ctx, cancel := context.WithTimeout(ctx, 15*time.Second)
+		defer cancel()
+		return try(ctx)
+	}
 	var err error
 	succeeded := func() bool {
-		err = try(ctx)
+		err = tryBriefly()
 		return err == nil
 	}
 	if !await.Until(ctx, 50*time.Millisecond, succeeded) {
