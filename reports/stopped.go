@@ -56,8 +56,8 @@ const refusedPrefix = "refused: "
 // Blame is the sentence for an error of the run. A refused action is the plan's mistake, not the
 // harness's, and an interrupt is nobody's.
 func (p Proof) Blame(err string) string {
-	if step, _, ok := strings.Cut(err, ": interrupted"); ok && p.Evidence.Interrupted {
-		return fmt.Sprintf("The run was interrupted at the step %q.", step)
+	if step, cause, ok := strings.Cut(err, ": interrupted: "); ok && p.Evidence.Interrupted {
+		return fmt.Sprintf("The run was interrupted at the step %q (%s).", step, cause)
 	}
 	return cmp.Or(p.refusal(err), "The harness failed: "+text.Sentence(err))
 }

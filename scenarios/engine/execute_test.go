@@ -165,7 +165,7 @@ func TestInterrupted(t *testing.T) {
 				return do(ctx, r, func() { cancel(errors.New("power button")) })
 			})
 			got := enginetest.Execute(ctx, t, enginetest.Scenario(engine.StartAll(), step), &enginetest.Backend{T: t})
-			got.WantInconclusive(t, "interrupted")
+			got.WantInconclusive(t, "power button")
 			if errs := got.Evidence.Errors; len(errs) == 0 || errs[0] != "step: interrupted: power button" {
 				t.Errorf("the errors %q do not begin with the interrupt and its cause", errs)
 			}

@@ -60,7 +60,7 @@ func TestStatus(t *testing.T) {
 		"harness errors": {func(e *reports.Evidence) { e.Errors = []string{"docker went away"} },
 			[]reports.Claim{good}, reports.StatusInconclusive, "The harness failed: docker went away."},
 		"an interrupt": {func(e *reports.Evidence) { e.Errors, e.Interrupted = []string{"hold: interrupted: x"}, true },
-			[]reports.Claim{good}, reports.StatusInconclusive, `The run was interrupted at the step "hold".`},
+			[]reports.Claim{good}, reports.StatusInconclusive, `The run was interrupted at the step "hold" (x).`},
 		"errors and fail": {func(e *reports.Evidence) { e.Errors = []string{"x"} }, []reports.Claim{failing},
 			reports.StatusInconclusive, "These claims failed as well: gone."},
 		"not run": {func(e *reports.Evidence) { e.NotRun = "no Docker engine answers" }, []reports.Claim{good},
