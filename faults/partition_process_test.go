@@ -118,7 +118,7 @@ func eventually(ctx context.Context, t *testing.T, what string, try func(context
 	t.Helper()
 	ctx, cancel := context.WithTimeout(ctx, 2*time.Minute)
 	defer cancel()
-	// nats-server never answers a request that arrives during an election, so one attempt must not use up all the time.
+	// A request can go unanswered during an election or while a route connects, so one attempt must not use all the time.
 	tryBriefly := func() error {
 		ctx, cancel := context.WithTimeout(ctx, 15*time.Second)
 		defer cancel()

@@ -33,6 +33,9 @@ const (
 	// bound is far above what anything here takes on a loaded machine.
 	bound = 2 * time.Minute
 	poll  = 50 * time.Millisecond
+	// attemptTimeout keeps one request from using up the bound. A new cluster drops a request or its response while a
+	// route is still connecting.
+	attemptTimeout = 15 * time.Second
 
 	natsSubject = "nats-server@" + program.LatestServer
 	messages    = 50
@@ -127,7 +130,9 @@ func until(t *testing.T, what string, ok func(ctx context.Context) error) {
 	tick := time.NewTicker(poll)
 	defer tick.Stop()
 	for {
-		err := ok(ctx)
+		attempt, cancel := context.WithTimeout(ctx, attemptTimeout)
+		err := ok(attempt)
+		cancel()
 		if err == nil {
 			return
 		}
