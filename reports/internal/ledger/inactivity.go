@@ -25,17 +25,10 @@ const deleteRetryDelay = int64(time.Minute)
 // reader for its inactive_threshold.
 func (c *Consumer) MayHaveExpired() bool {
 	s := c.Stream
-	threshold := int64(forever) // the lowest that the consumer ever had
-	for _, v := range c.Configs.since(0) {
-		threshold = min(threshold, cmp.Or(v.config.InactiveThreshold, forever))
-	}
-	last := Delivered{Delivery: &history.Delivery{}} // all times are 0 if nothing was delivered
-	if n := len(c.Deliveries); n > 0 {
-		last = c.Deliveries[n-1]
-	}
+	threshold := c.lowestThreshold()
 	for _, e := range s.History.Events {
 		foundMissing := e.Kind == history.ConsumerMissed && e.Name == s.Target+"/"+c.name
-		if foundMissing && c.goneTooSoon(e, last, threshold) {
+		if foundMissing && c.goneTooSoon(e, c.lastDelivery(), threshold) {
 			return false
 		}
 	}
@@ -48,8 +41,31 @@ func (c *Consumer) MayHaveExpired() bool {
 	if threshold < forever && s.unstable.HasClockFault() {
 		return true // a node's clock was moved, so its idea of the idle time is unknown
 	}
-	lastActiveAt := max(c.createdAfter, last.Asked) // its creation, or the last pull that got a message
-	return saturatingAdd(lastActiveAt, threshold) <= c.WaitedUntil
+	return c.mayBeIdleTooLong(c.WaitedUntil)
+}
+
+// lowestThreshold returns the lowest inactive_threshold that the consumer ever had, or forever.
+func (c *Consumer) lowestThreshold() int64 {
+	threshold := int64(forever)
+	for _, v := range c.Configs.since(0) {
+		threshold = min(threshold, cmp.Or(v.config.InactiveThreshold, forever))
+	}
+	return threshold
+}
+
+// lastDelivery returns the last delivery to a test client. All its times are 0 if there was none.
+func (c *Consumer) lastDelivery() Delivered {
+	if n := len(c.Deliveries); n > 0 {
+		return c.Deliveries[n-1]
+	}
+	return Delivered{Delivery: &history.Delivery{}}
+}
+
+// mayBeIdleTooLong reports whether the inactive_threshold has passed, at the given time, since the consumer's last
+// known activity.
+func (c *Consumer) mayBeIdleTooLong(at int64) bool {
+	lastActiveAt := max(c.createdAfter, c.lastDelivery().Asked) // its creation, or the last pull that got a message
+	return saturatingAdd(lastActiveAt, c.lowestThreshold()) <= at
 }
 
 // goneTooSoon reports whether a reader found the consumer missing before it can have expired. missed is the
