@@ -1,6 +1,7 @@
 package check_test
 
 import (
+	"fmt"
 	"math"
 	"slices"
 	"testing"
@@ -84,6 +85,42 @@ func TestSettingsAloneExcuseNoReplica(t *testing.T) {
 		{"it lacks an old message", c, follower(8, 11, 4), lost},
 		{"it lacks one in the middle", c, follower(7, 10, 3), lost},
 	})
+}
+
+func TestConsumerExpiresAfterTheReadBack(t *testing.T) {
+	t.Parallel()
+	const (
+		expiresSoon = `"inactive_threshold":20000000000,`
+		expiresLate = `"inactive_threshold":600000000000,`
+	)
+	// c has acked m1 to m8, and m9 and m10 wait for it. n1 still has both, and n2 has only m9.
+	inspected := func(retention, consumer string, others ...history.ConsumerState) history.History {
+		s := newStory(`"allow_msg_ttl":true,`+retention).consumer(consumer, upTo(8)...).holds(9, 10)
+		s.streams[0].Use.Group = "A/S"
+		s.streams[0].Consumers = append(s.streams[0].Consumers, others...)
+		for _, other := range others {
+			s.streams[0].Use.Read = append(s.streams[0].Use.Read, other.Name)
+		}
+		for node, msgs := range []uint64{2, 1} {
+			s.h.Replicas = append(s.h.Replicas, history.Replica{Node: fmt.Sprint("n", node+1), Target: "A/S",
+				Source: history.SourceJsz, Replicas: 2, At: 120 * sec, First: 9, Last: 10, Msgs: msgs})
+		}
+		return s.end()
+	}
+	lasting := history.ConsumerState{Name: "d",
+		Config: object(`"deliver_policy":"by_start_sequence","opt_start_seq":9,"ack_policy":"explicit",`)}
+	for code, checker := range map[string]check.Checker{
+		check.CodeAckedMissing:   check.StreamAccounting{Target: "S", AsConfigured: true},
+		check.CodeReplicasDiffer: check.ReplicaAgreement{Configured: true, Running: true},
+	} {
+		runTable(t, []tableCase{
+			{"it may have expired", checker, inspected(isInterest, expiresSoon), pass},
+			{"it cannot have expired yet", checker, inspected(isInterest, expiresLate), fail(code)},
+			{"it never expires", checker, inspected(isInterest, ""), fail(code)},
+			{"another consumer needs the messages", checker, inspected(isInterest, expiresSoon, lasting), fail(code)},
+			{"a work queue keeps them", checker, inspected(isQueue, expiresSoon), fail(code)},
+		})
+	}
 }
 
 func TestConsumersAreJudgedAsFarAsTheyGot(t *testing.T) {

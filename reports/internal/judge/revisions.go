@@ -134,6 +134,11 @@ var revisions = []revision{{
 	checkers:  []check.Checker{check.Application{}},
 	changed:   "A fault on a service that does not use NATS, such as a database, may affect every instance.",
 	appliesTo: hasFaultOnDependency,
+}, {
+	number:    20,
+	checkers:  []check.Checker{check.StreamAccounting{}, check.ReplicaAgreement{}},
+	changed:   "A replica of an interest stream may lack the messages of a consumer that expired after the read-back.",
+	appliesTo: mayExcuseRemovals,
 }}
 
 // RulesRevision is the value of [reports.Evidence.Rules] that this version writes.

@@ -25,7 +25,7 @@ import (
 // AbsenceReason returns why an entry may be missing at the given time, or NoReason if it must be present.
 func (s *Stream) AbsenceReason(e *Entry, at int64) Reason {
 	switch {
-	case s.mayBeConsumed(e): // by work-queue or interest retention
+	case s.mayBeConsumed(e), s.mayHaveLostInterest(e, at): // by work-queue or interest retention
 		return Consumed
 	case e.KeptUntil <= at: // something else, such as a limit, may have removed it by then
 		return e.removalReason
@@ -175,7 +175,7 @@ func (s *Stream) findMissedInFirstReadBack() {
 
 // CountExpiring counts, by reason, the read-back messages that may have expired within a span. It explains why two
 // replicas' reports differ: one has the first sequence oldFirstSeq, and the other newFirstSeq. max_age can have removed
-// only the sequences between the two, whereas a per-message TTL can also remove later ones.
+// only the sequences between the two, whereas a per-message TTL or a consumer's expiry can also remove later ones.
 func (s *Stream) CountExpiring(during Span, oldFirstSeq, newFirstSeq uint64) ReasonCounts {
 	expiring := ReasonCounts{}
 	for _, e := range s.Entries {
@@ -186,6 +186,8 @@ func (s *Stream) CountExpiring(during Span, oldFirstSeq, newFirstSeq uint64) Rea
 			expiring[TTL]++
 		case s.earliestExpiry(e) <= during.To && (e.Seq < newFirstSeq || ttlMayEndDuring):
 			expiring[e.expiryReason()]++
+		case s.mayHaveLostInterest(e, during.To):
+			expiring[Consumed]++
 		}
 	}
 	return expiring

@@ -95,3 +95,23 @@ func (c *Consumer) deletedLate(at, threshold int64) bool {
 		return length >= threshold && period.From < at && at < deletedBy
 	})
 }
+
+// mayHaveLostInterest reports whether an interest stream may have dropped an entry between the read-back and the given
+// time. The readers stop after the read-back, so a consumer can expire while the nodes are inspected. The server then
+// removes the messages that no other consumer needs.
+func (s *Stream) mayHaveLostInterest(e *Entry, at int64) bool {
+	if at <= max(s.Final.At, s.ReadBack.At) || s.Configs.Latest().Retention != semantics.Interest {
+		return false
+	}
+	released := false
+	for _, c := range s.Consumers {
+		c.Load()
+		switch {
+		case c.State != nil && c.mayBeIdleTooLong(at):
+			released = released || c.MaySelect(e.Subject, since(e.Stored.From))
+		case c.keepsInStream(e):
+			return false
+		}
+	}
+	return released
+}
