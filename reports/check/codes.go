@@ -75,6 +75,7 @@ const (
 	CodeGapTooLong     = "gap-too-long"
 	CodeLate           = "late"
 	CodeReadyNoQuorum  = "ready-without-quorum"
+	CodeKeepsRunning   = "keeps-running"
 	CodeRefused        = "refused"
 	CodeNeverReady     = "never-ready"
 	CodeNoReason       = "no-reason"

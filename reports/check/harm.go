@@ -65,6 +65,7 @@ var harms = map[Harm][]string{
 		// Replicas and nodes:
 		CodeReplicasDiffer, CodeReplicaMissing, CodeReplicaDamaged, CodeContentsDiffer, CodeAckedNoQuorum,
 		CodeReadyNoQuorum, CodeRefused, CodeNoReason, CodeReadyUnwritten, CodeReadyNoLogin, CodeHung, CodeReplicaReset,
+		CodeKeepsRunning,
 		// Users and access:
 		CodeForbidden, CodeWronglyRefused, CodeNeverInForce, CodeTwoOwners, CodeNotIdempotent,
 		// Figures that a scenario has measured:

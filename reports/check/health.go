@@ -111,11 +111,13 @@ func (c HealthCheck) wants200() bool { return c.Want == WantAlways200 || c.Want 
 
 // code is that of an answer which the claim does not want.
 func (c HealthCheck) code() string {
-	switch c.Want {
-	case WantAlways200:
+	switch {
+	case c.Want == WantAlways200:
 		return CodeRefused
-	case WantEnds200:
+	case c.Want == WantEnds200:
 		return CodeNeverReady
+	case c.Probe == "live": // this endpoint does not depend on a quorum
+		return CodeKeepsRunning
 	}
 	return CodeReadyNoQuorum
 }
@@ -198,7 +200,7 @@ func (c HealthCheck) judgeReasons(samples []history.Health, missing *violation) 
 
 func (c HealthCheck) corruptions() []Corruption {
 	name := map[string]string{CodeReadyNoQuorum: "health-200-in-outage", CodeRefused: "health-refused",
-		CodeNeverReady: "health-never-ready"}[c.code()]
+		CodeNeverReady: "health-never-ready", CodeKeepsRunning: "health-200-in-outage"}[c.code()]
 	all := []Corruption{{name, Fail, c.code(), "a checked sample", c.flipAnswer}}
 	if len(c.ReasonContains) > 0 {
 		all = append(all, Corruption{"health-silent-reason", Fail, CodeNoReason, "", c.dropReasons})
@@ -222,7 +224,7 @@ func (c HealthCheck) flipAnswer(h *history.History, rng *rand.Rand) string {
 		}
 	}
 	return change(rng, &h.Health, judged, func(x *history.Health) string {
-		if x.Code = http.StatusOK; c.code() != CodeReadyNoQuorum {
+		if x.Code = http.StatusOK; c.wants200() {
 			x.Code = http.StatusServiceUnavailable
 		}
 		return fmt.Sprintf("made %s answer %d at %d ns", x.Node, x.Code, x.At)

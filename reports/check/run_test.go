@@ -283,6 +283,8 @@ func TestHealth(t *testing.T) {
 		{"default rate", set(always, func(c *check.HealthCheck) { c.MinHz = 0 }), health(ok), pass},
 
 		{"one 200", never, health(blip(refused, 60, 200)), fail(check.CodeReadyNoQuorum)},
+		{"one 200 on the live endpoint", set(never, func(c *check.HealthCheck) { c.Probe, c.ReasonContains = "live", nil }),
+			health([]history.Health{{Node: "n1", Probe: "live", At: 15 * sec, Code: 200}}), fail(check.CodeKeepsRunning)},
 		{"another reason", never, health(polls("n1", 10_000, 20_001, 503, "starting")), fail(check.CodeNoReason)},
 		{"no answer is no reason", never, health(polls("n1", 10_000, 20_001, 0, "")), fail(check.CodeNoReason)},
 		{"one refusal", always, health(blip(ok, 60, 503)), fail(check.CodeRefused)},

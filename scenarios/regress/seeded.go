@@ -44,7 +44,7 @@ func SeededBugs() []SeededBug {
 			slices.Concat(fails("alone-1-logins", check.CodeForbidden), fails("alone-2-logins", check.CodeForbidden),
 				fails("alone-3-logins", check.CodeForbidden))},
 		{"foreign-identity", "a node runs on the data directory of another node", "foreign-data",
-			fails("refuses-to-run", check.CodeReadyNoQuorum)},
+			fails("refuses-to-run", check.CodeKeepsRunning)},
 		{"forgotten-kept", "a node whose clock was wrong keeps its replicas when the clock is right again", "clock-running",
 			slices.Concat(fails("nothing-expired", check.CodeOutOfBounds), fails("replicas-agree", check.CodeReplicasDiffer))},
 		{"healthz-cached", "/healthz repeats an answer for a minute", "lone-node-leader",

@@ -139,6 +139,11 @@ var revisions = []revision{{
 	checkers:  []check.Checker{check.StreamAccounting{}, check.ReplicaAgreement{}},
 	changed:   "A replica of an interest stream may lack the messages of a consumer that expired after the read-back.",
 	appliesTo: mayExcuseRemovals,
+}, {
+	number:    21,
+	checkers:  []check.Checker{check.HealthCheck{}},
+	changed:   "A node that runs although it must not has a failure code of its own.",
+	appliesTo: forbidsLiveness,
 }}
 
 // RulesRevision is the value of [reports.Evidence.Rules] that this version writes.
@@ -155,6 +160,13 @@ func mayExcuseRemovals(c reports.Claim, h *history.History) bool {
 	stream := ledger.New(h).Streams[accounting.Target]
 	// Without AsConfigured, the claim requires every message whatever the stream's limits and retention.
 	return accounting.AsConfigured && stream != nil && stream.MayRemoveMessages()
+}
+
+// forbidsLiveness reports whether c requires that a node's live endpoint does not answer 200.
+func forbidsLiveness(c reports.Claim, _ *history.History) bool {
+	var health check.HealthCheck
+	_ = json.Unmarshal(c.Spec.Params, &health) // the checker has already validated the parameters
+	return health.Probe == "live" && (health.Want == check.WantNever200 || health.Want == check.WantEndsNot200)
 }
 
 // hasAbsentStream reports whether the cluster said at some time that a stream does not exist.
