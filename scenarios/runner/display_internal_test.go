@@ -159,6 +159,18 @@ func TestAFailureNamesItsReportAtOnce(t *testing.T) {
 	}
 }
 
+func TestAnAcceptedCostDoesNotEndTheRun(t *testing.T) {
+	for scenario, want := range map[string]bool{costScenario: false, "node-kill": true} {
+		s, interrupted := sessionOf(t, scenario), false
+		s.out, s.interrupt = &growingOutput{}, func(error) { interrupted = true }
+		s.opts.FailFast, s.opts.mayFail = true, costScenario
+		s.display().show(engine.Progress{Scenario: scenario, Done: "fail"})
+		if interrupted != want {
+			t.Errorf("after a failure of %s, interrupted is %t", scenario, interrupted)
+		}
+	}
+}
+
 // TestListen: several processes write at once, one of them rubbish, and one goes away in the middle
 // of a line.
 func TestListen(t *testing.T) {

@@ -28,6 +28,9 @@ import (
 // passes are reused by extending the run that has them. For example, 'make chaos' leaves run A with the core scenarios.
 // RunForGate resumes A with a longer list of scenarios, and the gate then checks A as if it had run in one piece.
 
+// costScenario is the only scenario whose failure a policy can accept.
+const costScenario = "cost"
+
 // RunForGate runs the scenarios that the gate's policy requires and that Options.Out lacks for the build. It extends
 // the run that already has the most of them, or else begins a new run. It runs nothing if the build has a failure that
 // would stop the gate, and ends at the first such failure.
@@ -50,8 +53,10 @@ func RunForGate(ctx context.Context, o *Options, g gate.Gate, out io.Writer) err
 		return err
 	}
 	next.lock, next.forGate = lock, true
-	// Only a policy that accepts a higher cost can approve a run in which a scenario has failed.
-	next.FailFast = next.FailFast || len(g.Policy.AcceptCosts) == 0
+	if len(g.Policy.AcceptCosts) > 0 && !next.FailFast {
+		next.mayFail = costScenario // the gate checks its claims again, with the limits that the policy accepts
+	}
+	next.FailFast = true
 	proofs, err := Run(ctx, next, out)
 	switch {
 	case ctx.Err() == nil:

@@ -60,5 +60,6 @@ type Options struct {
 	file    fileArguments // zero unless a file runs
 	resumed *resumption   // nil for a new run
 	forGate bool          // [RunForGate] has chosen the scenarios
+	mayFail string        // a scenario to which FailFast does not apply
 	lock    *os.File      // of Out, if the caller has locked it to read the earlier runs
 }

@@ -58,7 +58,7 @@ func (s *session) display() *display {
 	d := newDisplay(s.out, s.opts.JSON, s.began, pending)
 	d.estimate = newEstimate(pending, s.opts.Procs, runtime.GOMAXPROCS(0), s.backend().Simulated)
 	d.failed = func(scenario string) string {
-		if s.opts.FailFast && s.interrupt != nil {
+		if s.opts.FailFast && scenario != s.opts.mayFail && s.interrupt != nil {
 			s.interrupt(errFirstFailure)
 		}
 		return s.reportOf(scenario)
