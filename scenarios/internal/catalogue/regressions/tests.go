@@ -198,8 +198,12 @@ func (t testRun) record(r *engine.Run, p packageResult) error {
 	}
 	failed := slices.Clone(testsByOutcome[fail])
 	for i, name := range failed {
-		if !slices.ContainsFunc(t.entries, func(e testEntry) bool { return e.test == test{p.dir, name} }) {
-			failed[i] = p.describe(name) // an entry's measurement already has the error
+		quotesError := func(e testEntry) bool { // the entry may be a subtest
+			topLevel, _, _ := strings.Cut(e.name, "/")
+			return e.dir == p.dir && topLevel == name && p.firstErrors[e.name] == p.firstErrors[name]
+		}
+		if !slices.ContainsFunc(t.entries, quotesError) {
+			failed[i] = p.describe(name)
 		}
 	}
 	r.Measure(packagePrefix+p.dir, strings.TrimPrefix(strings.Join(failed, ", ")+logHint, "; "),
