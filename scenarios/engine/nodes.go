@@ -112,6 +112,13 @@ func (r *Run) recordNode(id cluster.NodeID, name string) {
 	r.Rec.Event(history.Event{Kind: "node", Name: name, Nodes: []string{string(id)}})
 }
 
+// lastStartedAt returns when a daemon last started.
+func (r *Run) lastStartedAt() time.Time {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.lastStart
+}
+
 // setLastStart restarts the clock of the next [Converge].
 func (r *Run) setLastStart() {
 	r.mu.Lock()

@@ -68,10 +68,7 @@ func (r *Run) readBackAfterTimeout(ctx context.Context) {
 			r.Note("the node does not start for the read-back", err.Error(), id)
 		}
 	}
-	r.mu.Lock()
-	lastStart := r.lastStart
-	r.mu.Unlock()
-	limited, cancel := r.stalls.WithTimeout(ctx, r.convergenceLimit(lastStart, healthyTimeout))
+	limited, cancel := r.stalls.WithTimeout(ctx, r.convergenceLimit(r.lastStartedAt(), healthyTimeout))
 	defer cancel()
 	observe.WaitConverged(limited, r.Cluster, observe.Want{}) // best effort: read back whatever is available
 	r.drainAfterTimeout(ctx, r.paused)

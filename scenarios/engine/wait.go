@@ -178,9 +178,7 @@ func convergeStep(when string, do func(ctx context.Context, r *Run) error) Step 
 
 // Converge is the step [Converge] as a part of another step.
 func (r *Run) Converge(ctx context.Context, when string) error {
-	r.mu.Lock()
-	began := r.lastStart
-	r.mu.Unlock()
+	began := r.lastStartedAt()
 	if began.Before(r.converged) { // nothing has happened since
 		began = time.Now()
 	}
