@@ -92,8 +92,5 @@ func (c *inProcess) counter(node int, series string) int {
 }
 
 func (c *inProcess) loggedMove(reason, action, what string) bool {
-	c.logs.mu.Lock()
-	defer c.logs.mu.Unlock()
-	line := `moves leaders".* reason=` + reason + ` action=` + action + ` .* what=.*` + what
-	return regexp.MustCompile(line).Match(c.logs.b.Bytes())
+	return c.logs.matches(`moves leaders".* reason=` + reason + ` action=` + action + ` .* what=.*` + what)
 }

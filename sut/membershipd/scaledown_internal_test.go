@@ -67,8 +67,9 @@ func TestScaleDownKeepsAnIntactReplica(t *testing.T) {
 		if err == nil {
 			// On a slow machine the refusal can arrive too late for its request. The damaged node then stops, and the
 			// scale-down is rightly accepted under another leader.
-			if n := c.nodes[leader].running.Load(); n != nil &&
-				n.server.NATS.JetStreamIsStreamLeader(streams.AccountControl, "FLIPPED") {
+			n := c.nodes[leader].running.Load()
+			stillLeads := n != nil && n.server.NATS.JetStreamIsStreamLeader(streams.AccountControl, "FLIPPED")
+			if stillLeads || !c.logs.matches(`a scale-down is refused.*FLIPPED`) {
 				t.Fatal("the scale-down to a damaged replica is accepted")
 			}
 			return true
