@@ -1,7 +1,6 @@
 package check_test
 
 import (
-	"fmt"
 	"math"
 	"slices"
 	"testing"
@@ -91,34 +90,41 @@ func TestConsumerExpiresAfterTheReadBack(t *testing.T) {
 	t.Parallel()
 	const (
 		expiresSoon = `"inactive_threshold":20000000000,`
-		expiresLate = `"inactive_threshold":600000000000,`
+		expiresLate = `"inactive_threshold":60000000000,` // longer than since the run ended, but not since the last delivery
 	)
-	// c has acked m1 to m8, and m9 and m10 wait for it. n1 still has both, and n2 has only m9.
-	inspected := func(retention, consumer string, others ...history.ConsumerState) history.History {
+	// c has acked m1 to m8, and m9 and m10 wait for it. 20 s after the run, n1 still has both, and n2 has only one.
+	inspected := func(retention, consumer string, kept uint64, others ...history.ConsumerState) history.History {
 		s := newStory(`"allow_msg_ttl":true,`+retention).consumer(consumer, upTo(8)...).holds(9, 10)
 		s.streams[0].Use.Group = "A/S"
-		s.streams[0].Consumers = append(s.streams[0].Consumers, others...)
 		for _, other := range others {
+			s.streams[0].Consumers = append(s.streams[0].Consumers, other)
 			s.streams[0].Use.Read = append(s.streams[0].Use.Read, other.Name)
 		}
-		for node, msgs := range []uint64{2, 1} {
-			s.h.Replicas = append(s.h.Replicas, history.Replica{Node: fmt.Sprint("n", node+1), Target: "A/S",
-				Source: history.SourceJsz, Replicas: 2, At: 120 * sec, First: 9, Last: 10, Msgs: msgs})
+		for _, source := range []string{history.SourceJsz, history.SourceBlocks} {
+			both := history.Replica{Node: "n1", Target: "A/S", Source: source, Replicas: 2, At: storyEnd + 20*sec,
+				First: 9, Last: 10, Msgs: 2, Digest: "both"}
+			one := both
+			one.Node, one.First, one.Msgs, one.Digest = "n2", kept, 1, "one"
+			s.h.Replicas = append(s.h.Replicas, both, one)
 		}
 		return s.end()
 	}
-	lasting := history.ConsumerState{Name: "d",
-		Config: object(`"deliver_policy":"by_start_sequence","opt_start_seq":9,"ack_policy":"explicit",`)}
-	for code, checker := range map[string]check.Checker{
+	const fromM9 = `"deliver_policy":"by_start_sequence","opt_start_seq":9,"ack_policy":"explicit",`
+	needsBoth := history.ConsumerState{Name: "d", Config: object(fromM9)}
+	needsM9 := history.ConsumerState{Name: "d", Config: object(fromM9 + onlyOdd)}
+	for code, c := range map[string]check.Checker{
 		check.CodeAckedMissing:   check.StreamAccounting{Target: "S", AsConfigured: true},
 		check.CodeReplicasDiffer: check.ReplicaAgreement{Configured: true, Running: true},
 	} {
 		runTable(t, []tableCase{
-			{"it may have expired", checker, inspected(isInterest, expiresSoon), pass},
-			{"it cannot have expired yet", checker, inspected(isInterest, expiresLate), fail(code)},
-			{"it never expires", checker, inspected(isInterest, ""), fail(code)},
-			{"another consumer needs the messages", checker, inspected(isInterest, expiresSoon, lasting), fail(code)},
-			{"a work queue keeps them", checker, inspected(isQueue, expiresSoon), fail(code)},
+			{"it may have expired", c, inspected(isInterest, expiresSoon, 9), pass},
+			{"the older message is gone first", c, inspected(isInterest, expiresSoon, 10), pass},
+			{"it cannot have expired yet", c, inspected(isInterest, expiresLate, 9), fail(code)},
+			{"it never expires", c, inspected(isInterest, "", 9), fail(code)},
+			{"another consumer needs both messages", c, inspected(isInterest, expiresSoon, 9, needsBoth), fail(code)},
+			{"another consumer needs the one that is left", c, inspected(isInterest, expiresSoon, 9, needsM9), pass},
+			{"another consumer needs the one that is gone", c, inspected(isInterest, expiresSoon, 10, needsM9), fail(code)},
+			{"a work queue keeps them", c, inspected(isQueue, expiresSoon, 9), fail(code)},
 		})
 	}
 }

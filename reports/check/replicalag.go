@@ -128,6 +128,8 @@ func (l replicaLag) withoutLagging(all []history.Replica, findings *agreement) [
 			if r.Last != fuller.Last && !l.markersExplain(fuller, r) {
 				return false
 			}
+		} else if sameSize(r, fuller) && l.onlyExpiryDiffers(fullest, r) {
+			fuller = fullest // the messages left this node before its report, and another node only after its files were read
 		}
 		if !ok || sameSize(r, fuller) {
 			return false
@@ -144,6 +146,12 @@ func (l replicaLag) withoutLagging(all []history.Replica, findings *agreement) [
 		findings.lagging++
 		return true
 	})
+}
+
+// onlyExpiryDiffers reports whether shorter has the same last sequence as fuller, and lacks only messages that may have
+// expired.
+func (l replicaLag) onlyExpiryDiffers(fuller, shorter history.Replica) bool {
+	return shorter.Last == fuller.Last && l.explainMissing(fuller, shorter)[ledger.NoReason] == 0
 }
 
 // markersExplain reports whether delete markers can account for the different last sequences of two

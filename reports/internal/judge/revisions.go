@@ -135,9 +135,10 @@ var revisions = []revision{{
 	changed:   "A fault on a service that does not use NATS, such as a database, may affect every instance.",
 	appliesTo: hasFaultOnDependency,
 }, {
-	number:    20,
-	checkers:  []check.Checker{check.StreamAccounting{}, check.ReplicaAgreement{}},
-	changed:   "A replica of an interest stream may lack the messages of a consumer that expired after the read-back.",
+	number:   20,
+	checkers: []check.Checker{check.StreamAccounting{}, check.Appends{}, check.Trimmed{}, check.ReplicaAgreement{}},
+	changed: "A replica of an interest stream may lack the messages of a consumer that expired after the read-back. " +
+		"One node's files may lack a message that has just expired, although another node's files have it.",
 	appliesTo: mayExcuseRemovals,
 }, {
 	number:    21,

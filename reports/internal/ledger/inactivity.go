@@ -21,6 +21,9 @@ import (
 // The wait doubles with each failure (deleteNotActive in nats-server's consumer.go).
 const deleteRetryDelay = int64(time.Minute)
 
+// longestPullPause is the longest time between two pulls of a test client that waits for messages.
+const longestPullPause = int64(2 * time.Second)
+
 // MayHaveExpired reports whether the server may have been right to delete the consumer, because it had no
 // reader for its inactive_threshold.
 func (c *Consumer) MayHaveExpired() bool {
@@ -41,7 +44,8 @@ func (c *Consumer) MayHaveExpired() bool {
 	if threshold < forever && s.unstable.HasClockFault() {
 		return true // a node's clock was moved, so its idea of the idle time is unknown
 	}
-	return c.mayBeIdleTooLong(c.WaitedUntil)
+	lastActiveAt := max(c.createdAfter, c.lastDelivery().Asked) // its creation, or the last pull that got a message
+	return saturatingAdd(lastActiveAt, threshold) <= c.WaitedUntil
 }
 
 // lowestThreshold returns the lowest inactive_threshold that the consumer ever had, or forever.
@@ -59,13 +63,6 @@ func (c *Consumer) lastDelivery() Delivered {
 		return c.Deliveries[n-1]
 	}
 	return Delivered{Delivery: &history.Delivery{}}
-}
-
-// mayBeIdleTooLong reports whether the inactive_threshold has passed, at the given time, since the consumer's last
-// known activity.
-func (c *Consumer) mayBeIdleTooLong(at int64) bool {
-	lastActiveAt := max(c.createdAfter, c.lastDelivery().Asked) // its creation, or the last pull that got a message
-	return saturatingAdd(lastActiveAt, c.lowestThreshold()) <= at
 }
 
 // goneTooSoon reports whether a reader found the consumer missing before it can have expired. missed is the
@@ -105,13 +102,27 @@ func (s *Stream) mayHaveLostInterest(e *Entry, at int64) bool {
 	}
 	released := false
 	for _, c := range s.Consumers {
-		c.Load()
 		switch {
-		case c.State != nil && c.mayBeIdleTooLong(at):
+		case c.mayExpireAfterRun(at):
 			released = released || c.MaySelect(e.Subject, since(e.Stored.From))
 		case c.keepsInStream(e):
 			return false
 		}
 	}
 	return released
+}
+
+// mayExpireAfterRun reports whether a consumer that existed at the end of the run may have expired by the given time.
+func (c *Consumer) mayExpireAfterRun(at int64) bool {
+	if c.State == nil || c.ReadByCopy { // a mirror or source never stops reading
+		return false
+	}
+	activeUntil := c.createdAfter
+	switch {
+	case c.OnlyTestReaders: // their pulls keep the consumer active even if it delivers nothing
+		activeUntil = c.WaitedUntil - longestPullPause
+	case len(c.arrivals) > 0:
+		activeUntil = slices.Max(c.arrivals) - semantics.ClockSlack
+	}
+	return saturatingAdd(activeUntil, c.lowestThreshold()) <= at
 }
