@@ -74,14 +74,14 @@ func (s *session) report(ctx context.Context, runErr error, took time.Duration) 
 }
 
 // printHeadline describes the scenarios that did not pass. The scenarios that a first failure has cut off share one
-// line, because there is nothing to investigate about them.
+// line, unless they have already shown a failure of their own.
 func (s *session) printHeadline(proofs []reports.Proof) {
 	if !s.endedAtFailure {
 		_ = render.PrintHeadline(s.out, s.withMissing(proofs), s.nextCommand)
 		return
 	}
 	finished := slices.DeleteFunc(slices.Clone(proofs), func(p reports.Proof) bool {
-		return p.Evidence.Interrupted && p.Status != reports.StatusFail
+		return p.Evidence.Interrupted && !p.ShowsFailure()
 	})
 	if cutOff := len(s.list) - len(finished); cutOff > 0 {
 		printWrapped(s.out, "", "The run ended at its first failure, so "+countScenarios(cutOff)+" did not finish.")

@@ -13,6 +13,7 @@ import (
 
 	"github.com/unibus/unibus/reports"
 	"github.com/unibus/unibus/reports/bundle"
+	"github.com/unibus/unibus/reports/check"
 	"github.com/unibus/unibus/scenarios"
 	"github.com/unibus/unibus/scenarios/engine"
 	"github.com/unibus/unibus/scenarios/internal/catalogue/label"
@@ -228,5 +229,21 @@ func TestSweepFolders(t *testing.T) {
 func TestRunsOfOneProcessDiffer(t *testing.T) {
 	if a, b := newRunID(), newRunID(); a == b {
 		t.Errorf("both are %s", a)
+	}
+}
+
+func TestTheHeadlineKeepsALossInAScenarioThatWasCutOff(t *testing.T) {
+	for code, wantShown := range map[string]bool{check.CodeAckedMissing: true, check.CodeGapTooLong: false} {
+		cutOff := proof("node-kill", reports.StatusInconclusive)
+		cutOff.Evidence.Interrupted = true
+		cutOff.Claims = []reports.ClaimResult{{Claim: reports.Claim{ID: "claim", Spec: check.Of(check.StreamAccounting{})},
+			Result: check.Result{Verdict: check.Fail, Code: code}}}
+		var out strings.Builder
+		s := sessionOf(t, "node-kill,quorum-loss")
+		s.out, s.endedAtFailure = &out, true
+		s.printHeadline([]reports.Proof{proof("quorum-loss", reports.StatusFail), cutOff})
+		if shown := strings.Contains(out.String(), "node-kill"); shown != wantShown {
+			t.Errorf("after %s, the headline is:\n%s", code, &out)
+		}
 	}
 }
