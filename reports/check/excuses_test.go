@@ -1,6 +1,8 @@
 package check_test
 
 import (
+	"cmp"
+	"fmt"
 	"math"
 	"slices"
 	"testing"
@@ -127,6 +129,35 @@ func TestConsumerExpiresAfterTheReadBack(t *testing.T) {
 			{"a work queue keeps them", c, inspected(isQueue, expiresSoon, 9), fail(code)},
 		})
 	}
+}
+
+func TestAnExpiredConsumerHidesNoOtherDifference(t *testing.T) {
+	t.Parallel()
+	c, differ := check.ReplicaAgreement{Configured: true, Running: true}, fail(check.CodeReplicasDiffer)
+	type replica = history.Replica
+	// c has expired without an ack, and d still needs the odd messages.
+	inspected := func(replicas ...replica) history.History {
+		s := newStory(isInterest).consumer(`"inactive_threshold":20000000000,`).holds(upTo(10)...)
+		stream := s.streams[0]
+		stream.Use.Group, stream.Use.Read = "A/S", []string{"c", "d"}
+		stream.Consumers = append(stream.Consumers, history.ConsumerState{Name: "d", Config: consumerConfig(onlyOdd)})
+		for i, r := range replicas {
+			r.Node, r.Target, r.Replicas = fmt.Sprint("n", i+1), "A/S", len(replicas)
+			r.At, r.Last, r.Digest = storyEnd+20*sec, 10, cmp.Or(r.Digest, fmt.Sprint(r.Msgs))
+			for _, r.Source = range []string{history.SourceJsz, history.SourceBlocks} {
+				s.h.Replicas = append(s.h.Replicas, r)
+			}
+		}
+		return s.end()
+	}
+	all, odd := replica{First: 1, Msgs: 10}, replica{First: 1, Msgs: 5}
+	runTable(t, []tableCase{
+		{"the even messages are gone", c, inspected(all, odd, odd), pass},
+		{"an odd message too", c, inspected(all, odd, replica{First: 1, Msgs: 4}), differ},
+		{"they are gone everywhere, and an odd message too", c, inspected(odd, odd, replica{First: 1, Msgs: 4}), differ},
+		{"an even message in place of the first", c, inspected(all, replica{First: 2, Msgs: 5}), differ},
+		{"the same size and other content", c, inspected(all, odd, replica{First: 1, Msgs: 5, Digest: "other"}), differ},
+	})
 }
 
 func TestConsumersAreJudgedAsFarAsTheyGot(t *testing.T) {

@@ -84,7 +84,10 @@ func (l replicaLag) explainMissing(fuller, shorter history.Replica) ledger.Reaso
 	if left <= 0 {
 		return found
 	}
-	reasons := l.countMayHaveExpired(fuller, shorter)
+	reasons := l.countMayHaveExpired(fuller, shorter) // also loads the read-back
+	if l.stream != nil {
+		reasons[ledger.Consumed] = l.stream.CountReleased(shorter, max(fuller.At, shorter.At))
+	}
 	// If a removal is a node's first write after its start, the node buffers that block until its next sync, and
 	// relies on the Raft log (filestore.go, enableForWriting). The files then end before the report does. Fewer
 	// messages than sequences (Msgs < Last) show that there was a removal.
@@ -128,7 +131,7 @@ func (l replicaLag) withoutLagging(all []history.Replica, findings *agreement) [
 			if r.Last != fuller.Last && !l.markersExplain(fuller, r) {
 				return false
 			}
-		} else if sameSize(r, fuller) && l.onlyExpiryDiffers(fullest, r) {
+		} else if sameSize(r, fuller) && l.onlyExpiryDiffers(fullest, r) && !hasDifferentTwin(r, all) {
 			fuller = fullest // the messages left this node before its report, and another node only after its files were read
 		}
 		if !ok || sameSize(r, fuller) {
@@ -154,6 +157,13 @@ func (l replicaLag) onlyExpiryDiffers(fuller, shorter history.Replica) bool {
 	return shorter.Last == fuller.Last && l.explainMissing(fuller, shorter)[ledger.NoReason] == 0
 }
 
+// hasDifferentTwin reports whether another replica has the same size and range as r, but other content.
+func hasDifferentTwin(r history.Replica, all []history.Replica) bool {
+	return slices.ContainsFunc(all, func(other history.Replica) bool {
+		return sameSize(other, r) && contentOf(other).first == contentOf(r).first && other.Digest != r.Digest
+	})
+}
+
 // markersExplain reports whether delete markers can account for the different last sequences of two
 // reports. Each message that expired between the reports adds at most one marker.
 func (l replicaLag) markersExplain(a, b history.Replica) bool {
@@ -177,7 +187,9 @@ func sameSize(a, b history.Replica) bool { return a.Msgs == b.Msgs && a.Last == 
 // difference.
 func (l replicaLag) isQuiescent(all map[string]history.Replica) bool {
 	for node, fuller := range l.reported {
-		if !sameSize(all[node], fuller) ||
+		oneShort := all[node]
+		oneShort.Msgs -= min(oneShort.Msgs, 1)
+		if !sameSize(all[node], fuller) || l.explainMissing(fuller, oneShort)[ledger.Consumed] > 0 ||
 			len(l.countMayHaveExpired(fuller, history.Replica{At: all[node].At, Last: fuller.Last})) > 0 {
 			return false
 		}

@@ -9,6 +9,7 @@ import (
 	"github.com/unibus/unibus/reports/history"
 	"github.com/unibus/unibus/reports/internal/conduct"
 	"github.com/unibus/unibus/reports/internal/ledger"
+	"github.com/unibus/unibus/reports/internal/semantics"
 )
 
 // This file lists the changes to the checkers' rules. Verification reruns a bundle's claims, and normally treats a
@@ -135,16 +136,21 @@ var revisions = []revision{{
 	changed:   "A fault on a service that does not use NATS, such as a database, may affect every instance.",
 	appliesTo: hasFaultOnDependency,
 }, {
-	number:   20,
-	checkers: []check.Checker{check.StreamAccounting{}, check.Appends{}, check.Trimmed{}, check.ReplicaAgreement{}},
-	changed: "A replica of an interest stream may lack the messages of a consumer that expired after the read-back. " +
-		"One node's files may lack a message that has just expired, although another node's files have it.",
-	appliesTo: mayExcuseRemovals,
+	number:    20,
+	checkers:  []check.Checker{check.StreamAccounting{}, check.Appends{}, check.Trimmed{}},
+	changed:   "A replica of an interest stream may lack the messages of a consumer that expired after the read-back.",
+	appliesTo: hasInterestStream,
 }, {
 	number:    21,
 	checkers:  []check.Checker{check.HealthCheck{}},
 	changed:   "A node that runs although it must not has a failure code of its own.",
 	appliesTo: forbidsLiveness,
+}, {
+	number:   22,
+	checkers: []check.Checker{check.ReplicaAgreement{}},
+	changed: "The replicas of running nodes may differ by the messages of a consumer that has expired, and their files " +
+		"by a message that has just expired.",
+	appliesTo: comparesRunningNodes,
 }}
 
 // RulesRevision is the value of [reports.Evidence.Rules] that this version writes.
@@ -161,6 +167,21 @@ func mayExcuseRemovals(c reports.Claim, h *history.History) bool {
 	stream := ledger.New(h).Streams[accounting.Target]
 	// Without AsConfigured, the claim requires every message whatever the stream's limits and retention.
 	return accounting.AsConfigured && stream != nil && stream.MayRemoveMessages()
+}
+
+func hasInterestStream(_ reports.Claim, h *history.History) bool {
+	for _, stream := range ledger.New(h).Streams {
+		if stream.Configs.Latest().Retention == semantics.Interest {
+			return true
+		}
+	}
+	return false
+}
+
+func comparesRunningNodes(c reports.Claim, _ *history.History) bool {
+	var agreement check.ReplicaAgreement
+	_ = json.Unmarshal(c.Spec.Params, &agreement) // the checker has already validated the parameters
+	return agreement.Running
 }
 
 // forbidsLiveness reports whether c requires that a node's live endpoint does not answer 200.

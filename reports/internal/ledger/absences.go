@@ -175,10 +175,9 @@ func (s *Stream) findMissedInFirstReadBack() {
 
 // CountExpiring counts, by reason, the read-back messages that may have expired within a span. It explains why two
 // replicas' reports differ: one has the first sequence oldFirstSeq, and the other newFirstSeq. max_age can have removed
-// only the sequences between the two, whereas a per-message TTL or a consumer's expiry can also remove later ones.
+// only the sequences between the two, whereas a per-message TTL can also remove later ones.
 func (s *Stream) CountExpiring(during Span, oldFirstSeq, newFirstSeq uint64) ReasonCounts {
 	expiring := ReasonCounts{}
-	releasedLater, lostEarlier := 0, false // from newFirstSeq on, and before it
 	for _, e := range s.Entries {
 		ttlMayEndDuring := e.expiryReason() == TTL && e.goneBy > during.From // it need not have expired earlier
 		switch {
@@ -187,17 +186,7 @@ func (s *Stream) CountExpiring(during Span, oldFirstSeq, newFirstSeq uint64) Rea
 			expiring[TTL]++
 		case s.earliestExpiry(e) <= during.To && (e.Seq < newFirstSeq || ttlMayEndDuring):
 			expiring[e.expiryReason()]++
-		case !s.mayHaveLostInterest(e, during.To):
-			lostEarlier = lostEarlier || e.Seq < newFirstSeq && !s.mayBeConsumed(e)
-		case e.Seq < newFirstSeq:
-			expiring[Consumed]++
-		default:
-			releasedLater++
 		}
-	}
-	// A message that may be gone must not make up for one that is certainly gone.
-	if releasedLater > 0 && !lostEarlier {
-		expiring[Consumed] += releasedLater
 	}
 	return expiring
 }

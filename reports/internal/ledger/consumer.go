@@ -48,6 +48,7 @@ type Consumer struct {
 	lastUnsettledAt               int64               // the last delivery that a test client did not settle; 0 for none
 	responses                     map[*Entry]response // the nil key stands for all unidentified messages
 	arrivals                      []int64             // the time of each delivery
+	lastArrivalAt                 int64               // the latest of arrivals; 0 for none
 	lowestArrived, highestArrived uint64              // the range of sequences that arrived
 	highestSettled                uint64              // the highest sequence that may have been settled
 

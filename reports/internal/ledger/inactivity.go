@@ -93,6 +93,31 @@ func (c *Consumer) deletedLate(at, threshold int64) bool {
 	})
 }
 
+// CountReleased returns how many read-back messages a replica may lack at the given time because consumers of an
+// interest stream have expired. It returns 0 if the replica cannot have every message that must stay, because a message
+// that may be gone must not make up for one that is lost.
+func (s *Stream) CountReleased(r history.Replica, at int64) int {
+	released, held := 0, uint64(0)
+	for _, e := range s.Entries {
+		switch {
+		case !e.InReadBack || e.Seq > r.Last:
+		case e.Seq == r.First && r.Msgs > 0: // the replica says that it has this message
+			held++
+		case s.mayHaveLostInterest(e, at):
+			released++
+		case s.AbsenceReason(e, at) != NoReason:
+		case e.Seq < r.First:
+			return 0
+		default:
+			held++
+		}
+	}
+	if r.Msgs < held {
+		return 0
+	}
+	return released
+}
+
 // mayHaveLostInterest reports whether an interest stream may have dropped an entry between the read-back and the given
 // time. The readers stop after the read-back, so a consumer can expire while the nodes are inspected. The server then
 // removes the messages that no other consumer needs.
@@ -117,12 +142,9 @@ func (c *Consumer) mayExpireAfterRun(at int64) bool {
 	if c.State == nil || c.ReadByCopy { // a mirror or source never stops reading
 		return false
 	}
-	activeUntil := c.createdAfter
-	switch {
-	case c.OnlyTestReaders: // their pulls keep the consumer active even if it delivers nothing
-		activeUntil = c.WaitedUntil - longestPullPause
-	case len(c.arrivals) > 0:
-		activeUntil = slices.Max(c.arrivals) - semantics.ClockSlack
+	activeUntil := max(c.createdAfter, c.lastArrivalAt-semantics.ClockSlack)
+	if c.OnlyTestReaders { // their pulls keep the consumer active even if it delivers nothing
+		activeUntil = max(c.WaitedUntil, c.Stream.ReadBack.At) - longestPullPause
 	}
 	return saturatingAdd(activeUntil, c.lowestThreshold()) <= at
 }

@@ -110,6 +110,7 @@ func (c *Consumer) recordArrival(e *Entry, seq uint64, at int64) {
 	r.arrivedAt = min(cmp.Or(r.arrivedAt, at), at)
 	c.responses[e] = r
 	c.arrivals = append(c.arrivals, at)
+	c.lastArrivalAt = max(c.lastArrivalAt, at)
 	c.lowestArrived, c.highestArrived = min(cmp.Or(c.lowestArrived, seq), seq), max(c.highestArrived, seq)
 }
 
