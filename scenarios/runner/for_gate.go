@@ -58,11 +58,10 @@ func RunForGate(ctx context.Context, o *Options, g gate.Gate, out io.Writer) err
 	}
 	next.FailFast = true
 	proofs, err := Run(ctx, next, out)
-	stopsGate := func(p reports.Proof) bool { return p.ShowsFailure() && p.Evidence.Scenario != next.mayFail }
 	switch {
 	case ctx.Err() == nil:
 		return err
-	case slices.ContainsFunc(proofs, stopsGate):
+	case slices.ContainsFunc(proofs, reports.Proof.ShowsFailure):
 		return errors.New("interrupted, after a scenario had failed")
 	}
 	return errors.New("interrupted; the same command continues the run")
