@@ -53,15 +53,19 @@ func (c ReplicaAgreement) lagsOf(h *history.History) map[string]replicaLag {
 	return lags
 }
 
+// hasReadBack loads the read-back, which is the stream's content at the end of the run. The ledger can explain no
+// missing message without it.
+func (l replicaLag) hasReadBack() bool {
+	return l.stream != nil && loadReadBacks(l.stream.History, l.stream) == nil
+}
+
 // countMayHaveExpired counts, by reason, the messages in fuller that may have expired by the time at which shorter was
 // observed.
 //
 // An empty replica counts as starting after its last sequence. The period is extended backwards, because a report
 // may describe the replica as it was a little earlier.
 func (l replicaLag) countMayHaveExpired(fuller, shorter history.Replica) ledger.ReasonCounts {
-	// The ledger needs the read-back, which is the stream's content at the end of the run. Without it nothing is
-	// excused.
-	if l.stream == nil || loadReadBacks(l.stream.History, l.stream) != nil {
+	if !l.hasReadBack() {
 		return ledger.ReasonCounts{}
 	}
 	if shorter.Msgs == 0 {
@@ -84,8 +88,8 @@ func (l replicaLag) explainMissing(fuller, shorter history.Replica) ledger.Reaso
 	if left <= 0 {
 		return found
 	}
-	reasons := l.countMayHaveExpired(fuller, shorter) // also loads the read-back
-	if l.stream != nil {
+	reasons := l.countMayHaveExpired(fuller, shorter)
+	if l.hasReadBack() {
 		reasons[ledger.Consumed] = l.stream.CountReleased(shorter, max(fuller.At, shorter.At))
 	}
 	// If a removal is a node's first write after its start, the node buffers that block until its next sync, and
@@ -187,7 +191,7 @@ func sameSize(a, b history.Replica) bool { return a.Msgs == b.Msgs && a.Last == 
 // difference.
 func (l replicaLag) isQuiescent(all map[string]history.Replica) bool {
 	for node, fuller := range l.reported {
-		oneShort := all[node]
+		oneShort := all[node] // the replica after a self-test has dropped one of its messages
 		oneShort.Msgs -= min(oneShort.Msgs, 1)
 		if !sameSize(all[node], fuller) || l.explainMissing(fuller, oneShort)[ledger.Consumed] > 0 ||
 			len(l.countMayHaveExpired(fuller, history.Replica{At: all[node].At, Last: fuller.Last})) > 0 {

@@ -29,9 +29,13 @@ const longestPullPause = int64(2 * time.Second)
 func (c *Consumer) MayHaveExpired() bool {
 	s := c.Stream
 	threshold := c.lowestThreshold()
+	last := Delivered{Delivery: &history.Delivery{}} // the last delivery to a test client; all times are 0 without one
+	if n := len(c.Deliveries); n > 0 {
+		last = c.Deliveries[n-1]
+	}
 	for _, e := range s.History.Events {
 		foundMissing := e.Kind == history.ConsumerMissed && e.Name == s.Target+"/"+c.name
-		if foundMissing && c.goneTooSoon(e, c.lastDelivery(), threshold) {
+		if foundMissing && c.goneTooSoon(e, last, threshold) {
 			return false
 		}
 	}
@@ -44,7 +48,7 @@ func (c *Consumer) MayHaveExpired() bool {
 	if threshold < forever && s.unstable.HasClockFault() {
 		return true // a node's clock was moved, so its idea of the idle time is unknown
 	}
-	lastActiveAt := max(c.createdAfter, c.lastDelivery().Asked) // its creation, or the last pull that got a message
+	lastActiveAt := max(c.createdAfter, last.Asked) // its creation, or the last pull that got a message
 	return saturatingAdd(lastActiveAt, threshold) <= c.WaitedUntil
 }
 
@@ -55,14 +59,6 @@ func (c *Consumer) lowestThreshold() int64 {
 		threshold = min(threshold, cmp.Or(v.config.InactiveThreshold, forever))
 	}
 	return threshold
-}
-
-// lastDelivery returns the last delivery to a test client. All its times are 0 if there was none.
-func (c *Consumer) lastDelivery() Delivered {
-	if n := len(c.Deliveries); n > 0 {
-		return c.Deliveries[n-1]
-	}
-	return Delivered{Delivery: &history.Delivery{}}
 }
 
 // goneTooSoon reports whether a reader found the consumer missing before it can have expired. missed is the
@@ -97,6 +93,9 @@ func (c *Consumer) deletedLate(at, threshold int64) bool {
 // interest stream have expired. It returns 0 if the replica cannot have every message that must stay, because a message
 // that may be gone must not make up for one that is lost.
 func (s *Stream) CountReleased(r history.Replica, at int64) int {
+	if s.Configs.Latest().Retention != semantics.Interest {
+		return 0
+	}
 	released, held := 0, uint64(0)
 	for _, e := range s.Entries {
 		switch {
