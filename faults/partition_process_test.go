@@ -118,18 +118,7 @@ func eventually(ctx context.Context, t *testing.T, what string, try func(context
 	t.Helper()
 	ctx, cancel := context.WithTimeout(ctx, 2*time.Minute)
 	defer cancel()
-	// A request can go unanswered during an election or while a route connects, so one attempt must not use all the time.
-	tryBriefly := func() error {
-		ctx, cancel := context.WithTimeout(ctx, 15*time.Second)
-		defer cancel()
-		return try(ctx)
-	}
-	var err error
-	succeeded := func() bool {
-		err = tryBriefly()
-		return err == nil
-	}
-	if !await.Until(ctx, 50*time.Millisecond, succeeded) {
+	if err := await.Retry(ctx, try); err != nil {
 		t.Fatalf("%s: %v", what, err)
 	}
 }

@@ -31,6 +31,25 @@ func Until(ctx context.Context, pause time.Duration, done func() bool) bool {
 	return true
 }
 
+// Retry calls try until it succeeds. It returns the last error if the context ended first.
+//
+// JetStream never answers a request that arrives during a leader change, so the first attempt has a short timeout. The
+// timeout doubles each time it expires, so that a slow response eventually gets through too.
+func Retry(ctx context.Context, try func(context.Context) error) (err error) {
+	const pause, firstTimeout, longestTimeout = 25 * time.Millisecond, time.Second, 30 * time.Second
+	timeout := firstTimeout
+	Until(ctx, pause, func() bool {
+		attempt, cancel := context.WithTimeout(ctx, timeout)
+		defer cancel()
+		err = try(attempt)
+		if attempt.Err() != nil {
+			timeout = min(2*timeout, longestTimeout)
+		}
+		return err == nil
+	})
+	return err
+}
+
 // AtMost calls do, which may hang, and waits for it no longer than limit. It closes done when do
 // has returned, also after the limit.
 func AtMost(limit time.Duration, do func()) (done <-chan struct{}, inTime bool) {

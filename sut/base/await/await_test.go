@@ -2,7 +2,9 @@ package await_test
 
 import (
 	"context"
+	"errors"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/unibus/unibus/sut/base/await"
@@ -23,4 +25,24 @@ func TestUntil(t *testing.T) {
 	if await.Until(ended, time.Millisecond, func() bool { return false }) {
 		t.Error("Until returned true for a condition that never held")
 	}
+}
+
+func TestRetry(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
+		defer cancel()
+		attempts := 0
+		err := await.Retry(ctx, func(ctx context.Context) error {
+			attempts++
+			await.Sleep(ctx, 5*time.Second)
+			return ctx.Err()
+		})
+		if err != nil || attempts != 4 {
+			t.Errorf("a response that takes 5 s: %v after %d attempts, want success after 4", err, attempts)
+		}
+		refused := errors.New("refused")
+		if err := await.Retry(ctx, func(context.Context) error { return refused }); !errors.Is(err, refused) {
+			t.Errorf("got %v, want the last attempt's error", err)
+		}
+	})
 }

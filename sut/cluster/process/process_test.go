@@ -21,6 +21,7 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 	"github.com/nats-io/nkeys"
 
+	"github.com/unibus/unibus/sut/base/await"
 	"github.com/unibus/unibus/sut/client"
 	"github.com/unibus/unibus/sut/cluster"
 	"github.com/unibus/unibus/sut/cluster/observe"
@@ -32,10 +33,6 @@ import (
 const (
 	// bound is far above what anything here takes on a loaded machine.
 	bound = 2 * time.Minute
-	poll  = 50 * time.Millisecond
-	// attemptTimeout keeps one request from using up the bound. A new cluster drops a request or its response while a
-	// route is still connecting.
-	attemptTimeout = 15 * time.Second
 
 	natsSubject = "nats-server@" + program.LatestServer
 	messages    = 50
@@ -127,20 +124,8 @@ func until(t *testing.T, what string, ok func(ctx context.Context) error) {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), bound)
 	defer cancel()
-	tick := time.NewTicker(poll)
-	defer tick.Stop()
-	for {
-		attempt, cancel := context.WithTimeout(ctx, attemptTimeout)
-		err := ok(attempt)
-		cancel()
-		if err == nil {
-			return
-		}
-		select {
-		case <-ctx.Done():
-			t.Fatalf("%s: %v", what, err)
-		case <-tick.C:
-		}
+	if err := await.Retry(ctx, ok); err != nil {
+		t.Fatalf("%s: %v", what, err)
 	}
 }
 

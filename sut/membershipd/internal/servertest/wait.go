@@ -2,17 +2,17 @@ package servertest
 
 import (
 	"context"
+	"fmt"
 	"testing"
 	"time"
+
+	"github.com/unibus/unibus/sut/base/await"
 )
 
 // WaitTimeout is the timeout for anything that a test expects to happen. Only a failing test waits this long.
 const WaitTimeout = 2 * time.Minute
 
-const (
-	firstPause, longestPause     = time.Millisecond, 25 * time.Millisecond // between polls
-	firstAttempt, longestAttempt = time.Second, WaitTimeout / 4            // timeouts of one attempt in RetryUntil
-)
+const firstPause, longestPause = time.Millisecond, 25 * time.Millisecond // between polls
 
 // Context returns a context that ends after [WaitTimeout], or when the test ends.
 func Context(t testing.TB) context.Context {
@@ -41,19 +41,16 @@ func WaitUntil(t testing.TB, what string, done func() bool) {
 	}
 }
 
-// RetryUntil is [WaitUntil] for requests that are safe to retry. JetStream never answers a request that arrives during
-// a leader change, so the first attempt has a short timeout. The timeout doubles each time it expires, so that a slow
-// response eventually gets through too.
+// RetryUntil is [WaitUntil] for requests that are safe to retry. Each attempt has a timeout, as in [await.Retry].
 func RetryUntil(t testing.TB, what string, done func(context.Context) bool) {
 	t.Helper()
-	timeout := firstAttempt
-	WaitUntil(t, what, func() bool {
-		ctx, cancel := context.WithTimeout(t.Context(), timeout)
-		defer cancel()
-		ok := done(ctx)
-		if ctx.Err() != nil {
-			timeout = min(2*timeout, longestAttempt)
+	err := await.Retry(Context(t), func(ctx context.Context) error {
+		if !done(ctx) {
+			return fmt.Errorf("timed out after %v waiting until %s", WaitTimeout, what)
 		}
-		return ok
+		return nil
 	})
+	if err != nil {
+		t.Fatal(err)
+	}
 }
