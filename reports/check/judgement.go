@@ -143,16 +143,10 @@ func newViolation(code, promise, what string, args ...any) *violation {
 }
 
 func (v *violation) sentence() string {
-	event, countsTimes := strings.CutPrefix(v.what, "{time|times} ")
-	switch {
-	case v.reason != "":
+	if v.reason != "" {
 		return v.reason
-	case countsTimes && v.count == 1 && v.total <= 1:
-		return "Once, " + event + "."
-	case v.total > 0:
-		return text.CountOf(v.count, v.total, v.what) + "."
 	}
-	return text.Count(v.count, v.what) + "."
+	return text.CountSentence(v.count, v.total, v.what)
 }
 
 // add counts a violation. It formats only the witnesses that reports show: a badly broken history has

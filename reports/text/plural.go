@@ -25,6 +25,19 @@ func CountOf(n, total int, words string) string {
 	return fmt.Sprintf("%d of %d %s%s", n, total, inflect(words[:nounEnd], total == 1), inflect(words[nounEnd:], n == 1))
 }
 
+// CountSentence makes a sentence of [CountOf], or of [Count] if the total is 0, which means unknown. A sentence that
+// would begin with "1 time" or "1 of 1 time" begins with "Once".
+func CountSentence(n, total int, words string) string {
+	event, countsTimes := strings.CutPrefix(words, "{time|times} ")
+	switch {
+	case countsTimes && n == 1 && total <= 1:
+		return "Once, " + inflect(event, true) + "."
+	case total > 0:
+		return CountOf(n, total, words) + "."
+	}
+	return Count(n, words) + "."
+}
+
 // Sprintf is like [fmt.Sprintf], but first replaces each {singular|plural} pair in format by the form that suits the
 // last %d before it. A pair that precedes every %d suits the first. The arguments are never searched for pairs. A
 // format with pairs must not use * or argument indexes.

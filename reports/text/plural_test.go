@@ -8,6 +8,7 @@ import (
 
 func TestWordsAgreeWithTheirNumber(t *testing.T) {
 	const lost = "acked {key|keys} of KV {is|are} lost"
+	const stalled = "{time|times} {a write|writes} stalled"
 	const twice = "%s got %d {job|jobs} in %.1f s (100%%), and %d {was|were} late"
 	for _, c := range []struct{ got, want string }{
 		{text.Count(0, lost), "0 acked keys of KV are lost"},
@@ -17,6 +18,12 @@ func TestWordsAgreeWithTheirNumber(t *testing.T) {
 		{text.CountOf(1, 5, lost), "1 of 5 acked keys of KV is lost"},
 		{text.CountOf(2, 5, lost), "2 of 5 acked keys of KV are lost"},
 		{text.CountOf(1, 5, "failed"), "1 of 5 failed"},
+		{text.CountSentence(1, 0, lost), "1 acked key of KV is lost."},
+		{text.CountSentence(1, 5, lost), "1 of 5 acked keys of KV is lost."},
+		{text.CountSentence(1, 0, stalled), "Once, a write stalled."},
+		{text.CountSentence(1, 1, stalled), "Once, a write stalled."},
+		{text.CountSentence(1, 4, stalled), "1 of 4 times a write stalled."},
+		{text.CountSentence(2, 0, stalled), "2 times writes stalled."},
 		{text.Sprintf(twice, "w1", 1, 2.0, 0), "w1 got 1 job in 2.0 s (100%), and 0 were late"},
 		{text.Sprintf(twice, "w1", int64(2), 1.0, uint64(1)), "w1 got 2 jobs in 1.0 s (100%), and 1 was late"},
 		{text.Sprintf("{The|All} %d {ack is|acks are} right", 1), "The 1 ack is right"},
