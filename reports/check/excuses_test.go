@@ -151,7 +151,11 @@ func TestAnExpiredConsumerHidesNoOtherDifference(t *testing.T) {
 		return s.end()
 	}
 	all, odd := replica{First: 1, Msgs: 10}, replica{First: 1, Msgs: 5}
+	withoutTail := inspected(all, all)
+	files := &withoutTail.Replicas[len(withoutTail.Replicas)-1]
+	files.Last, files.Msgs, files.Digest = 7, 7, "7"
 	runTable(t, []tableCase{
+		{"the files end early", c, withoutTail, differ},
 		{"the even messages are gone", c, inspected(all, odd, odd), pass},
 		{"an odd message too", c, inspected(all, odd, replica{First: 1, Msgs: 4}), differ},
 		{"they are gone everywhere, and an odd message too", c, inspected(odd, odd, replica{First: 1, Msgs: 4}), differ},

@@ -89,14 +89,16 @@ func (l replicaLag) explainMissing(fuller, shorter history.Replica) ledger.Reaso
 		return found
 	}
 	reasons := l.countMayHaveExpired(fuller, shorter)
-	if l.hasReadBack() {
-		reasons[ledger.Consumed] = l.stream.CountReleased(shorter, max(fuller.At, shorter.At))
+	missingTail := max(0, int(fuller.Last)-int(shorter.Last))
+	// A released message leaves the last sequence as it is, so it must not make up for a message at the end.
+	if l.hasReadBack() && left > missingTail {
+		reasons[ledger.Consumed] = min(left-missingTail, l.stream.CountReleased(shorter, max(fuller.At, shorter.At)))
 	}
 	// If a removal is a node's first write after its start, the node buffers that block until its next sync, and
 	// relies on the Raft log (filestore.go, enableForWriting). The files then end before the report does. Fewer
 	// messages than sequences (Msgs < Last) show that there was a removal.
-	if shorter.Source == history.SourceBlocks && fuller.Msgs < fuller.Last && shorter.Last < fuller.Last {
-		reasons[ledger.Unflushed] = int(fuller.Last - shorter.Last)
+	if shorter.Source == history.SourceBlocks && fuller.Msgs < fuller.Last {
+		reasons[ledger.Unflushed] = missingTail
 	}
 	for _, r := range ledger.Reasons {
 		found[r] = min(left, reasons[r])

@@ -151,6 +151,11 @@ var revisions = []revision{{
 	changed: "The replicas of running nodes may differ by the messages of a consumer that has expired, and their files " +
 		"by a message that has just expired.",
 	appliesTo: comparesRunningNodes,
+}, {
+	number:    23,
+	checkers:  []check.Checker{check.ReplicaAgreement{}, check.StreamAccounting{}, check.Appends{}, check.Trimmed{}},
+	changed:   "A consumer is active until the read-back, and its expiry does not explain the loss of a replica's end.",
+	appliesTo: hasInterestStream,
 }}
 
 // RulesRevision is the value of [reports.Evidence.Rules] that this version writes.
