@@ -56,10 +56,15 @@ const refusedPrefix = "refused: "
 // Blame is the sentence for an error of the run. A refused action is the plan's mistake, not the
 // harness's, and an interrupt is nobody's.
 func (p Proof) Blame(err string) string {
+	return cmp.Or(p.interruption(err), p.refusal(err), "The harness failed: "+text.Sentence(err))
+}
+
+// interruption is the sentence for the error of a step that was interrupted, or "".
+func (p Proof) interruption(err string) string {
 	if step, cause, ok := strings.Cut(err, ": interrupted: "); ok && p.Evidence.Interrupted {
 		return fmt.Sprintf("The run was interrupted at the step %q (%s).", step, cause)
 	}
-	return cmp.Or(p.refusal(err), "The harness failed: "+text.Sentence(err))
+	return ""
 }
 
 // refusal is the sentence for an error that is a refused action, or "".
@@ -72,7 +77,9 @@ func (p Proof) refusal(err string) string {
 	return ""
 }
 
-// HarnessErrors are the errors of the run that are no refused actions.
+// HarnessErrors are the errors of the run that [Proof.Blame] attributes to the harness.
 func (p Proof) HarnessErrors() []string {
-	return slices.DeleteFunc(slices.Clone(p.Evidence.Errors), func(err string) bool { return p.refusal(err) != "" })
+	return slices.DeleteFunc(slices.Clone(p.Evidence.Errors), func(err string) bool {
+		return p.interruption(err) != "" || p.refusal(err) != ""
+	})
 }

@@ -189,6 +189,19 @@ func TestOperatorActionIsNoFaultAndItsRefusalNoErrorOfTheHarness(t *testing.T) {
 		"1 operator action")
 }
 
+func TestInterruptIsNoErrorOfTheHarnessAndHidesNone(t *testing.T) {
+	ev := sample.Evidence("node-kill", sample.Intact())
+	ev.Interrupted, ev.Errors = true, []string{"hold: interrupted: signal"}
+	_, all := sample.Outputs(t, sample.SmallHistory(), ev)
+	sample.WantNowhere(t, all, "harness failed")
+	sample.WantInOrder(t, map[string]string{"report": all["report"]}, "The run was interrupted at the step")
+
+	ev.Errors = append(ev.Errors, "collect the logs: the disk is full")
+	_, all = sample.Outputs(t, sample.SmallHistory(), ev)
+	sample.WantInOrder(t, map[string]string{"report": all["report"]}, "The run was interrupted at the step",
+		"The harness failed", "the disk is full")
+}
+
 func TestHeadlineHasAnExampleOfTheFailure(t *testing.T) {
 	p, all := sample.Outputs(t, sample.SmallHistory(), sample.Evidence("node-kill", tooSlow()))
 	if want := p.Failed()[0].Result.Witnesses[0].Text; !strings.Contains(all["headline"], want) {

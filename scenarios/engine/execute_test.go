@@ -178,8 +178,11 @@ func TestInterrupted(t *testing.T) {
 		ctx, cancel := context.WithCancel(t.Context())
 		cancel()
 		b := &enginetest.Backend{T: t}
-		enginetest.Execute(ctx, t, enginetest.Scenario(engine.StartAll()), b).WantInconclusive(t,
-			"create the cluster: context canceled")
+		got := enginetest.Execute(ctx, t, enginetest.Scenario(engine.StartAll()), b)
+		got.WantInconclusive(t, "create the cluster", "context canceled")
+		if errs := got.HarnessErrors(); len(errs) > 0 {
+			t.Errorf("the interrupt is blamed on the harness: %q", errs)
+		}
 		if len(b.Clusters) > 0 {
 			t.Error("a cluster was created")
 		}

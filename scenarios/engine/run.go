@@ -323,7 +323,7 @@ func (r *Run) run(ctx context.Context, first cluster.Build) {
 	if p := r.Settings.Prepared; p != nil {
 		r.takeOver(p)
 	} else if err := r.createCluster(ctx, first); err != nil {
-		r.fail("create the cluster", err)
+		r.fail("create the cluster", cmp.Or(interrupted(ctx), err))
 		r.machineProblem = &reports.MachineProblem{Reason: err.Error()} // no daemon has run yet
 		return
 	}
@@ -354,9 +354,7 @@ func (r *Run) step(ctx context.Context, s Step) bool {
 	if err == nil {
 		err = doStep(ctx, r, s)
 	}
-	if ctx.Err() != nil {
-		err = interrupted(ctx)
-	}
+	err = cmp.Or(interrupted(ctx), err)
 	switch {
 	case errors.Is(err, ErrClusterFailed):
 		r.noteEarlyEnd(began, err)
@@ -366,7 +364,13 @@ func (r *Run) step(ctx context.Context, s Step) bool {
 	return err == nil
 }
 
-func interrupted(ctx context.Context) error { return fmt.Errorf("interrupted: %w", context.Cause(ctx)) }
+// interrupted returns the error by which reports recognise an interrupt, or nil if ctx has not ended.
+func interrupted(ctx context.Context) error {
+	if ctx.Err() == nil {
+		return nil
+	}
+	return fmt.Errorf("interrupted: %w", context.Cause(ctx))
+}
 
 // doStep turns a panic into an error: the evidence so far is worth more than the remaining steps.
 func doStep(ctx context.Context, r *Run, s Step) (err error) {
@@ -478,7 +482,7 @@ func (r *Run) startSampler(ctx context.Context) {
 		return min(hz, ChartHz)
 	}}
 	if err := w.Setup(ctx, r.Env); err != nil {
-		r.fail("start the health sampler", err)
+		r.fail("start the health sampler", cmp.Or(interrupted(ctx), err))
 		return
 	}
 	r.sampler = r.start(ctx, w)
