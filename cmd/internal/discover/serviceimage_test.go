@@ -168,6 +168,22 @@ func TestUnknownConfigurationStopsTheRun(t *testing.T) {
 	}
 }
 
+func TestVolumeOfTheImageHoldsTheStore(t *testing.T) {
+	images := fakeDocker{"acme/bus": {Image: runner.Image{Entrypoint: []string{"/nats-server"},
+		Command: []string{"-js", "-sd", "/data"}, Volumes: []string{"/data/"}}}}
+	for keys, want := range map[string]string{
+		"":                        "",
+		"command: -js -sd /other": "/other is not on a volume",
+		"tmpfs: /data":            "/data is on a tmpfs",
+	} {
+		t.Chdir(t.TempDir())
+		notes := initWith(t, images, busWith("image: acme/bus, "+keys))
+		if warns := strings.Contains(notes, "does not outlive"); warns != (want != "") || !strings.Contains(notes, want) {
+			t.Errorf("with %q, want the warning %q; init says: %s", keys, want, notes)
+		}
+	}
+}
+
 func TestClientIsRecognisedWithoutABuild(t *testing.T) {
 	t.Chdir(t.TempDir())
 	notes := initWith(t, fakeDocker{}, `-- compose.yaml --

@@ -29,7 +29,11 @@ func (d *Draft) checkStore(p *types.Project, c service, s *server) {
 		target, _, _ := strings.Cut(tmpfs, ":")
 		volumes = append(volumes, types.ServiceVolumeConfig{Type: types.VolumeTypeTmpfs, Target: target})
 	}
-	// Find the innermost volume that contains the store, which nats-server puts in the subdirectory "jetstream".
+	for _, target := range c.fromImage.Volumes {
+		volumes = append(volumes, types.ServiceVolumeConfig{Type: types.VolumeTypeVolume, Target: c.abs(target)})
+	}
+	// Find the innermost volume that contains the store, which nats-server puts in the subdirectory "jetstream". Of two
+	// volumes with the same target the first wins, so the service's volumes take precedence over the image's.
 	var volume types.ServiceVolumeConfig
 	for _, v := range volumes {
 		if len(v.Target) > len(volume.Target) && filepath.IsLocal(relativeTo(v.Target, path.Join(dir, "jetstream"))) {

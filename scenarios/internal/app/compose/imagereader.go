@@ -8,8 +8,10 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
+	"maps"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"time"
 
@@ -29,6 +31,7 @@ type Image struct {
 	Entrypoint, Command []string
 	WorkingDir          string
 	Env                 map[string]string
+	Volumes             []string // the paths at which every container gets an anonymous volume
 }
 
 // ImageReader builds and reads images. The zero value is ready to use, and connects to Docker when it is first needed.
@@ -66,7 +69,7 @@ func (r *ImageReader) Inspect(ctx context.Context, name string) (Image, error) {
 		return Image{ID: found.ID}, nil
 	}
 	return Image{ID: found.ID, Entrypoint: c.Entrypoint, Command: c.Cmd, WorkingDir: c.WorkingDir,
-		Env: types.NewMapping(c.Env)}, nil
+		Env: types.NewMapping(c.Env), Volumes: slices.Sorted(maps.Keys(c.Volumes))}, nil
 }
 
 // Build builds an image with the user's Compose command, under a temporary tag. project supplies the build's secrets.
