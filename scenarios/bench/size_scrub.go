@@ -86,7 +86,7 @@ func flipBit(ctx context.Context, n cluster.Editable) error {
 // checkRepaired returns an error unless n reports a repair and no remaining damage.
 func checkRepaired(ctx context.Context, n cluster.Node) error {
 	var status health.Status
-	if err := observe.GetJSON(ctx, n.Endpoints().Status, &status); err != nil {
+	if err := observe.FetchJSON(ctx, n.Endpoints().Status, &status); err != nil {
 		return err
 	}
 	if len(status.Store.Repaired) == 0 || len(status.Store.Damaged) > 0 {

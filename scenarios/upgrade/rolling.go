@@ -111,7 +111,7 @@ func runningBuild(ctx context.Context, r *engine.Run, id cluster.NodeID) (b buil
 		Version string `json:"version"`
 	}
 	endpoints := r.Node(id).Endpoints()
-	if err := observe.GetJSON(ctx, endpoints.Monitor+"/varz", &varz); err != nil {
+	if err := observe.FetchJSON(ctx, endpoints.Monitor+"/varz", &varz); err != nil {
 		return b, err
 	}
 	b.server = "v" + varz.Version
@@ -122,7 +122,7 @@ func runningBuild(ctx context.Context, r *engine.Run, id cluster.NodeID) (b buil
 	var status struct {
 		Digest string `json:"digest"`
 	}
-	err = observe.GetJSON(ctx, endpoints.Status, &status)
+	err = observe.FetchJSON(ctx, endpoints.Status, &status)
 	b.id = status.Digest
 	return b, err
 }

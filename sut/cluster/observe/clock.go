@@ -36,7 +36,7 @@ func ReadClock(ctx context.Context, n cluster.Node) (Clock, error) {
 		return c, err
 	}
 	c, errDate := readClock(time.Second, func() (time.Time, error) {
-		_, header, _, err := get(ctx, n.Endpoints().Ready)
+		_, header, _, err := get(ctx, n.Endpoints().Ready, requestTimeout)
 		if err != nil {
 			return time.Time{}, err
 		}

@@ -61,7 +61,7 @@ func consumers(ctx context.Context, c cluster.Cluster) (views map[cluster.NodeID
 	views, complete = map[cluster.NodeID][]Consumer{}, true
 	for _, n := range c.Nodes() {
 		// The context may have ended. The last answers count all the same.
-		j, err := askJsz(context.WithoutCancel(ctx), n, withConsumers)
+		j, err := askJsz(context.WithoutCancel(ctx), n, withConsumers, requestTimeout)
 		if err != nil {
 			complete = false
 			continue

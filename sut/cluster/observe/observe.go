@@ -22,6 +22,9 @@ import (
 // requestTimeout bounds one request. A paused node accepts connections and never answers.
 const requestTimeout = 1500 * time.Millisecond
 
+// fetchTimeout bounds a request to a node that must be running. A busy disk or CPU can delay a node for seconds.
+const fetchTimeout = 30 * time.Second
+
 // maxBody is far above any response of a test cluster.
 const maxBody = 32 << 20
 
@@ -118,20 +121,38 @@ const (
 // client keeps no connections: an old one could reach the daemon before its restart.
 var client = &http.Client{Transport: &http.Transport{DisableKeepAlives: true}}
 
-// Get fetches a URL and returns status and body. An error means that there was no response.
+// Get probes a URL and returns status and body. An error means that there was no prompt response, so Get suits polls
+// and nodes that may be paused. For a single request whose failure would end the run, use [Fetch].
 func Get(ctx context.Context, url string) (int, []byte, error) {
-	code, _, body, err := get(ctx, url)
+	code, _, body, err := get(ctx, url, requestTimeout)
 	return code, body, err
 }
 
 // GetJSON reads a node's answer into v. A status other than 200 is an error.
 func GetJSON(ctx context.Context, url string, v any) error {
-	code, body, err := Get(ctx, url)
+	return getJSON(ctx, url, requestTimeout, v)
+}
+
+// Fetch returns a page of a node that must be running, and waits for a slow node. A status other than 200 is an error.
+func Fetch(ctx context.Context, url string) ([]byte, error) { return getPage(ctx, url, fetchTimeout) }
+
+// FetchJSON is like [Fetch], and decodes the page into v.
+func FetchJSON[T any](ctx context.Context, url string, v *T) error {
+	return getJSON(ctx, url, fetchTimeout, v)
+}
+
+func getPage(ctx context.Context, url string, timeout time.Duration) ([]byte, error) {
+	code, _, body, err := get(ctx, url, timeout)
+	if err == nil && code != http.StatusOK {
+		return nil, fmt.Errorf("get %s: status %d", url, code)
+	}
+	return body, err
+}
+
+func getJSON(ctx context.Context, url string, timeout time.Duration, v any) error {
+	body, err := getPage(ctx, url, timeout)
 	if err != nil {
 		return err
-	}
-	if code != http.StatusOK {
-		return fmt.Errorf("get %s: status %d", url, code)
 	}
 	if err := json.Unmarshal(body, v); err != nil {
 		return fmt.Errorf("read the answer of %s: %w", url, err)
@@ -139,8 +160,8 @@ func GetJSON(ctx context.Context, url string, v any) error {
 	return nil
 }
 
-func get(ctx context.Context, url string) (code int, header http.Header, body []byte, err error) {
-	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
+func get(ctx context.Context, url string, timeout time.Duration) (code int, _ http.Header, body []byte, err error) {
+	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	req, err := http.NewRequestWithContext(ctx, http.MethodGet, url, nil)
 	if err != nil {
@@ -157,15 +178,16 @@ func get(ctx context.Context, url string) (code int, header http.Header, body []
 	return resp.StatusCode, resp.Header, body, nil
 }
 
-// Node asks one node for its view. It does not know the node's domain, as [All] does.
+// Node asks a running node for its view, and waits for it like [Fetch]. Unlike [All], it does not know the node's
+// domain.
 func Node(ctx context.Context, n cluster.Node) View {
-	return ask(ctx, cluster.Topology{}, n, withConfig)
+	return ask(ctx, cluster.Topology{}, n, withConfig, fetchTimeout)
 }
 
-func ask(ctx context.Context, t cluster.Topology, n cluster.Node, options string) View {
+func ask(ctx context.Context, t cluster.Topology, n cluster.Node, options string, timeout time.Duration) View {
 	v := View{Node: n.ID(), domain: Domain(t, n.ID())}
 	v.site, _ = t.SiteOf(n.ID())
-	j, err := askJsz(ctx, n, options)
+	j, err := askJsz(ctx, n, options, timeout)
 	if err != nil {
 		v.Err = err
 		return v
@@ -175,9 +197,9 @@ func ask(ctx context.Context, t cluster.Topology, n cluster.Node, options string
 }
 
 // askJsz asks a node about the streams of all accounts.
-func askJsz(ctx context.Context, n cluster.Node, options string) (*jsz, error) {
+func askJsz(ctx context.Context, n cluster.Node, options string, timeout time.Duration) (*jsz, error) {
 	var j jsz
-	return &j, GetJSON(ctx, n.Endpoints().Monitor+"/jsz?accounts=true&streams=true&"+options, &j)
+	return &j, getJSON(ctx, n.Endpoints().Monitor+"/jsz?accounts=true&streams=true&"+options, timeout, &j)
 }
 
 func fill(v *View, j *jsz) {
@@ -214,7 +236,7 @@ func all(ctx context.Context, c cluster.Cluster, options string) []View {
 	var wg sync.WaitGroup
 	for i, n := range nodes {
 		wg.Go(func() {
-			vs[i] = ask(ctx, t, n, options)
+			vs[i] = ask(ctx, t, n, options, requestTimeout)
 			vs[i].alone = vs[i].MetaSize == 0 && len(metaMembers(c, vs[i].domain)) == 1
 		})
 	}

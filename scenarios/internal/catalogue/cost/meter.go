@@ -75,7 +75,7 @@ func memStats(ctx context.Context, n cluster.Node) (*runtime.MemStats, error) {
 	var vars struct {
 		Mem runtime.MemStats `json:"memstats"`
 	}
-	return &vars.Mem, observe.GetJSON(ctx, n.Endpoints().Monitor+"/debug/vars", &vars)
+	return &vars.Mem, observe.FetchJSON(ctx, n.Endpoints().Monitor+"/debug/vars", &vars)
 }
 
 // counters returns the kernel's counters for a node's process. They are zero if the node has no agent to read them.

@@ -101,7 +101,7 @@ func readProcessMetrics(ctx context.Context, n cluster.Node) (figures, error) {
 	if err != nil {
 		return nil, err
 	}
-	_, page, err := observe.Get(ctx, address)
+	page, err := observe.Fetch(ctx, address)
 	if err != nil {
 		return nil, err
 	}

@@ -140,7 +140,7 @@ func (f *floodRun) measureServers(name string) func(ctx context.Context, r *engi
 				Connections float64 `json:"connections"`
 				Slow        float64 `json:"slow_consumers"`
 			}
-			if err := observe.GetJSON(ctx, n.Endpoints().Monitor+"/varz", &varz); err != nil {
+			if err := observe.FetchJSON(ctx, n.Endpoints().Monitor+"/varz", &varz); err != nil {
 				return engine.ClusterFailed(err)
 			}
 			id := string(n.ID())

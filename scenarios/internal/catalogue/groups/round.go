@@ -153,7 +153,7 @@ func checkRound(ctx context.Context, r *engine.Run, s *crowd.Stream, write int) 
 	}
 	// The node's status lists the losses that the daemon itself has noticed.
 	var status struct{ Store struct{ Lost []string } }
-	if err := observe.GetJSON(ctx, r.Node(cluster.NodeID(s.Node())).Endpoints().Status, &status); err != nil {
+	if err := observe.FetchJSON(ctx, r.Node(cluster.NodeID(s.Node())).Endpoints().Status, &status); err != nil {
 		return engine.ClusterFailed(err)
 	}
 	r.Measure(s.Name, fmt.Sprintf("lost %v, skipped %v, returned %v", found.Lost, found.Skipped, found.Returned),

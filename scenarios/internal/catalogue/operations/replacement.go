@@ -120,7 +120,7 @@ func membersOf(ctx context.Context, n cluster.Node, removed cluster.NodeID) (fig
 			Name string `json:"name"`
 		} `json:"peers"`
 	}
-	err := observe.GetJSON(ctx, n.Endpoints().Status, &s)
+	err := observe.FetchJSON(ctx, n.Endpoints().Status, &s)
 	v := observe.Node(ctx, n)
 	groups := 0
 	for _, p := range s.Peers {

@@ -163,7 +163,7 @@ func (w *workstation) posture(replicas int) engine.Step {
 				Replicas int    `json:"replicas"`
 			} `json:"posture"`
 		}
-		err := observe.GetJSON(ctx, r.Node(id).Endpoints().Status, &s)
+		err := observe.FetchJSON(ctx, r.Node(id).Endpoints().Status, &s)
 		text := func(have, need int, enforce, tls bool, sync string, replicas int) string {
 			return fmt.Sprintf("quorum %d, need %d; enforce %t; tls %t; sync %s; R%d", have, need, enforce, tls, sync, replicas)
 		}
@@ -245,7 +245,7 @@ func (w *workstation) version(wanted func(*engine.Run) string) engine.Step {
 		var s struct {
 			Version string `json:"version"`
 		}
-		err := observe.GetJSON(ctx, r.Node(id).Endpoints().Status, &s)
+		err := observe.FetchJSON(ctx, r.Node(id).Endpoints().Status, &s)
 		measure(r, "version", id, s.Version, wanted(r))
 		return err
 	})
