@@ -98,9 +98,13 @@ func (g *Runner) injectAtMessage(ctx context.Context, s engine.StepSpec, victims
 	wait := cmp.Or(time.Duration(s.For), hitTimeout(g.tap.SentRecently(s.Verb, taps...))+g.handlingTime.Round(time.Second))
 	waitCtx, cancel := context.WithTimeout(ctx, wait)
 	defer cancel()
+	arm, mustLoseWork := g.tap.ArmFault, s.Verb == tap.DropPublish && isDefaultFault(s)
+	if mustLoseWork {
+		arm = g.tap.ArmFaultOnNewWork
+	}
 	var wg sync.WaitGroup
 	hits := 0
-	for hit := range g.tap.ArmFault(waitCtx, s.Verb, taps...) {
+	for hit := range arm(waitCtx, s.Verb, taps...) {
 		in, hitSpec := victims[slices.Index(taps, hit.Instance)], s
 		hits++
 		if hits > 1 { // each hit is recorded as a fault of its own
@@ -109,7 +113,7 @@ func (g *Runner) injectAtMessage(ctx context.Context, s engine.StepSpec, victims
 		wg.Go(func() { in.completeHit(ctx, hitSpec, hit) })
 	}
 	wg.Wait()
-	if hits > 0 && s.Verb == tap.DropPublish && isDefaultFault(s) {
+	if hits > 0 && mustLoseWork {
 		g.awaitAnswers(ctx)
 	}
 	if hits == 0 && ctx.Err() == nil {

@@ -166,10 +166,13 @@ func (in *Instance) Recovering() bool {
 }
 
 func (in *Instance) recovering() bool {
-	if in.tap.opts.Recorder.Now()-in.lastRedeliveryAt > int64(recoveryPatience+in.handlingTime) {
-		return false
-	}
-	return slices.ContainsFunc(in.conns, func(c *conn) bool { return c.closedBy == "" && c.heldRedeliveries > 0 })
+	return in.withinPatience(in.lastRedeliveryAt) &&
+		slices.ContainsFunc(in.conns, func(c *conn) bool { return c.closedBy == "" && c.heldRedeliveries > 0 })
+}
+
+// withinPatience reports whether the instance may still be busy with work that it had at the given time.
+func (in *Instance) withinPatience(since int64) bool {
+	return in.tap.opts.Recorder.Now()-since <= int64(recoveryPatience+in.handlingTime)
 }
 
 // hold notes that the application has yet to answer the delivery x, whose ack subject is given.

@@ -44,6 +44,9 @@ type armedFault struct {
 	only      streamOrConsumer          // if set, the one target that may be hit
 	done      []streamOrConsumer        // targets already hit
 	hits      chan Hit                  // has room for maxHits, so sending under Tap.mu never blocks
+
+	armedAt     int64
+	newWorkOnly bool // see [Tap.ArmFaultOnNewWork]
 }
 
 // ArmFault arms a fault that hits one message on each stream or consumer that the instances are using,
@@ -56,7 +59,18 @@ func (t *Tap) ArmFault(ctx context.Context, fault string, instances ...*Instance
 		remaining: t.usedTargets(fault, instances, inUseWindow)})
 }
 
+// ArmFaultOnNewWork is like [Tap.ArmFault], but spares an instance while it works on redelivered messages. Its publish
+// may then repeat one that the stream already has. Dropping that publish would lose nothing, even if the application
+// ignored the error. An instance that never finishes its redeliveries is spared only for a while.
+func (t *Tap) ArmFaultOnNewWork(ctx context.Context, fault string, instances ...*Instance) <-chan Hit {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return t.arm(ctx, &armedFault{fault: fault, instances: instances,
+		remaining: t.usedTargets(fault, instances, inUseWindow), newWorkOnly: true})
+}
+
 func (t *Tap) arm(ctx context.Context, a *armedFault) <-chan Hit {
+	a.armedAt = t.opts.Recorder.Now()
 	a.hits = make(chan Hit, maxHits)
 	t.armedFaults = append(t.armedFaults, a)
 	context.AfterFunc(ctx, func() {
@@ -104,6 +118,9 @@ func (c *conn) tryHit(fault string, target streamOrConsumer, entry *history.Traf
 	for _, a := range c.tap.armedFaults {
 		spared := slices.Contains(a.done, target) || a.only.stream != "" && a.only != target
 		if a.fault != fault || !slices.Contains(a.instances, c.Instance) || spared {
+			continue
+		}
+		if a.newWorkOnly && c.recovering() && c.withinPatience(a.armedAt) {
 			continue
 		}
 		entry.Fault = fault

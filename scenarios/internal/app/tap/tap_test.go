@@ -189,6 +189,20 @@ func TestFaultsAtPublishes(t *testing.T) {
 	}
 }
 
+func TestDropOnNewWorkSparesTheResultOfARedelivery(t *testing.T) {
+	s, js, _ := withOrders(t)
+	c := must(js.CreateConsumer(s.ctx, "ORDERS", jetstream.ConsumerConfig{Durable: "billing", AckWait: time.Hour}))
+	s.ok(must(c.Next()).Nak())
+	redelivered := must(c.Next())
+	hits := s.tap.ArmFaultOnNewWork(s.ctx, tap.DropPublish, s.in)
+	must(js.PublishAsync("orders.2", nil))
+	s.ok(redelivered.Ack())
+	must(js.PublishAsync("orders.3", nil))
+	if hit := <-hits; !strings.Contains(hit.Text, "orders.3") {
+		t.Errorf("want a hit on orders.3, got %q", hit.Text)
+	}
+}
+
 func TestNothingPassesAfterAKillAtAPublish(t *testing.T) {
 	s, js, direct := withOrders(t)
 	hits := s.tap.ArmFault(s.ctx, tap.KillAtPublish, s.in)
