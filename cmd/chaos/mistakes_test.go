@@ -20,8 +20,9 @@ var typicalMistakes = []struct{ name, code, fault string }{
 	{"acks-after-failed-write", "effect-missing", `cut-app\[db]`},
 	{"acks-before-commit", "effect-missing", `kill-after-ack\[biller]`},
 	{"acks-after-failed-publish", "effect-missing", `drop-publish\[worker]`},
-	{"deduplicates-in-memory", "effect-repeated", `kill-before-ack\[biller]`},
-	{"is-not-idempotent", "effect-repeated", `kill-before-ack\[biller]`},
+	// A crash after one message's ack also comes before the ack of the next message, if the biller has that already.
+	{"deduplicates-in-memory", "effect-repeated", `kill-(before|after)-ack\[biller]`},
+	{"is-not-idempotent", "effect-repeated", `kill-(before|after)-ack\[biller]`},
 	{"skips-redeliveries", "effect-missing", `kill-.*\[biller]`},
 	{"publishes-without-outbox", "effect-missing", `kill-.*\[worker]`},
 	{"result-without-id", "effect-repeated", `kill-.*\[worker]`},
