@@ -170,7 +170,7 @@ func TestUnknownConfigurationStopsTheRun(t *testing.T) {
 
 func TestVolumeOfTheImageHoldsTheStore(t *testing.T) {
 	images := fakeDocker{"acme/bus": {Image: runner.Image{Entrypoint: []string{"/nats-server"},
-		Command: []string{"-js", "-sd", "/data"}, Volumes: []string{"/data/"}}}}
+		Command: []string{"-js", "-sd", "/data"}, Volumes: []string{"data/"}, WorkingDir: "/srv"}}}
 	for keys, want := range map[string]string{
 		"":                        "",
 		"command: -js -sd /other": "/other is not on a volume",

@@ -30,7 +30,8 @@ func (d *Draft) checkStore(p *types.Project, c service, s *server) {
 		volumes = append(volumes, types.ServiceVolumeConfig{Type: types.VolumeTypeTmpfs, Target: target})
 	}
 	for _, target := range c.fromImage.Volumes {
-		volumes = append(volumes, types.ServiceVolumeConfig{Type: types.VolumeTypeVolume, Target: c.abs(target)})
+		target = path.Join("/", target) // Docker ignores the working directory here
+		volumes = append(volumes, types.ServiceVolumeConfig{Type: types.VolumeTypeVolume, Target: target})
 	}
 	// Find the innermost volume that contains the store, which nats-server puts in the subdirectory "jetstream". Of two
 	// volumes with the same target the first wins, so the service's volumes take precedence over the image's.
