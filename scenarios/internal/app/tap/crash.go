@@ -166,8 +166,11 @@ func (in *Instance) Recovering() bool {
 }
 
 func (in *Instance) recovering() bool {
-	return in.withinPatience(in.lastRedeliveryAt) &&
-		slices.ContainsFunc(in.conns, func(c *conn) bool { return c.closedBy == "" && c.heldRedeliveries > 0 })
+	return in.withinPatience(in.lastRedeliveryAt) && in.holdsRedeliveries()
+}
+
+func (in *Instance) holdsRedeliveries() bool {
+	return slices.ContainsFunc(in.conns, func(c *conn) bool { return c.closedBy == "" && c.heldRedeliveries > 0 })
 }
 
 // withinPatience reports whether the instance may still be busy with work that it had at the given time.

@@ -1,6 +1,7 @@
 package tap
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -45,8 +46,8 @@ type armedFault struct {
 	done      []streamOrConsumer        // targets already hit
 	hits      chan Hit                  // has room for maxHits, so sending under Tap.mu never blocks
 
-	armedAt     int64
-	newWorkOnly bool // see [Tap.ArmFaultOnNewWork]
+	newWorkOnly bool                // see [Tap.ArmFaultOnNewWork]
+	sparedSince map[*Instance]int64 // when newWorkOnly first spared each instance
 }
 
 // ArmFault arms a fault that hits one message on each stream or consumer that the instances are using,
@@ -62,15 +63,17 @@ func (t *Tap) ArmFault(ctx context.Context, fault string, instances ...*Instance
 // ArmFaultOnNewWork is like [Tap.ArmFault], but spares an instance while it works on redelivered messages. Its publish
 // may then repeat one that the stream already has. Dropping that publish would lose nothing, even if the application
 // ignored the error. An instance that never finishes its redeliveries is spared only for a while.
+//
+// No fault hits the instance's next ack. The handler may wrongly ack once its publish has timed out. If that ack were
+// lost, the redelivery would repeat the publish and hide the mistake.
 func (t *Tap) ArmFaultOnNewWork(ctx context.Context, fault string, instances ...*Instance) <-chan Hit {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	return t.arm(ctx, &armedFault{fault: fault, instances: instances,
-		remaining: t.usedTargets(fault, instances, inUseWindow), newWorkOnly: true})
+		remaining: t.usedTargets(fault, instances, inUseWindow), newWorkOnly: true, sparedSince: map[*Instance]int64{}})
 }
 
 func (t *Tap) arm(ctx context.Context, a *armedFault) <-chan Hit {
-	a.armedAt = t.opts.Recorder.Now()
 	a.hits = make(chan Hit, maxHits)
 	t.armedFaults = append(t.armedFaults, a)
 	context.AfterFunc(ctx, func() {
@@ -120,8 +123,11 @@ func (c *conn) tryHit(fault string, target streamOrConsumer, entry *history.Traf
 		if a.fault != fault || !slices.Contains(a.instances, c.Instance) || spared {
 			continue
 		}
-		if a.newWorkOnly && c.recovering() && c.withinPatience(a.armedAt) {
-			continue
+		if a.newWorkOnly {
+			if a.sparesRedelivery(c.Instance, entry.At) {
+				continue
+			}
+			c.spareNextAck = true
 		}
 		entry.Fault = fault
 		a.done = append(a.done, target)
@@ -133,6 +139,16 @@ func (c *conn) tryHit(fault string, target streamOrConsumer, entry *history.Traf
 		return true
 	}
 	return false
+}
+
+// sparesRedelivery reports whether the step that an instance takes now may belong to a redelivered message. The
+// patience counts from the first such step, because an earlier fault may have blocked the instance until then.
+func (a *armedFault) sparesRedelivery(in *Instance, now int64) bool {
+	if !in.holdsRedeliveries() {
+		return false
+	}
+	a.sparedSince[in] = cmp.Or(a.sparedSince[in], now)
+	return in.withinPatience(a.sparedSince[in])
 }
 
 // dropsPublish reports whether a fault drops this publish. Only a subject family, such as "orders.*.paid", that a
@@ -229,6 +245,8 @@ func (c *conn) handleAck(entry *history.Traffic, f *frame) {
 	c.lastUsed[consumer] = entry.At
 	switch {
 	case entry.Text != history.SaidAck || entry.Count > 1: // not a positive ack, or the ack of a redelivery
+	case c.spareNextAck:
+		c.spareNextAck = false
 	case c.tryHit(DeliverTwice, consumer, entry):
 		f.replace("-NAK") // same effect as a lost ack once AckWait has passed
 	case c.tryHit(CutBeforeAck, consumer, entry):

@@ -198,6 +198,7 @@ type Instance struct {
 	lastHit    map[string]*history.Traffic // last publish that a fault hit, by stream
 
 	lastRedeliveryAt int64         // when it last received or answered a redelivery
+	spareNextAck     bool          // see [Tap.ArmFaultOnNewWork]
 	handlingTime     time.Duration // see handling.go
 
 	// This state is per instance because a client keeps its inboxes when it reconnects.

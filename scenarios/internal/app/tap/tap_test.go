@@ -203,6 +203,22 @@ func TestDropOnNewWorkSparesTheResultOfARedelivery(t *testing.T) {
 	}
 }
 
+func TestAckAfterADropOnNewWorkReachesTheServer(t *testing.T) {
+	s, js, _ := withOrders(t)
+	must(js.Publish(s.ctx, "orders.2", nil))
+	c := must(js.CreateConsumer(s.ctx, "ORDERS", jetstream.ConsumerConfig{Durable: "billing", AckWait: time.Hour}))
+	first := must(c.Next())
+	dropped := s.tap.ArmFaultOnNewWork(s.ctx, tap.DropPublish, s.in)
+	must(js.PublishAsync("orders.3", nil))
+	<-dropped
+	hits := s.tap.ArmFault(s.ctx, tap.DeliverTwice, s.in)
+	s.ok(first.Ack())
+	s.ok(must(c.Next()).Ack())
+	if hit := <-hits; !strings.Contains(hit.Text, "ORDERS #2") {
+		t.Errorf("want a hit on the ack of #2, got %q", hit.Text)
+	}
+}
+
 func TestNothingPassesAfterAKillAtAPublish(t *testing.T) {
 	s, js, direct := withOrders(t)
 	hits := s.tap.ArmFault(s.ctx, tap.KillAtPublish, s.in)
